@@ -1,4 +1,4 @@
-"""Where the code lies. Whatever digests, guards or shows it must know both packages."""
+"""The folders of halab's two packages, for the code that digests or protects both of them."""
 
 from halab.core.paths import APPLICATION, PACKAGE
 

@@ -26,53 +26,55 @@ ACCEPTS_RESOURCES = "05"
 DRAWS_INCIDENTS = "08"
 #: The metadata that says how a code cell runs, and what it is worth.
 METADATA = ("tags", "halab", "nbgrader")
-#: What `_code_cells` raises for a file that is no notebook.
-NO_NOTEBOOK = (ValueError, LookupError, TypeError, AttributeError)
+#: What `_read_code_cells` raises for a file that is no notebook.
+NOTEBOOK_ERRORS = (ValueError, LookupError, TypeError, AttributeError)
 
 
-def of_course(*, checks: bool = True) -> str:
-    """Twelve hexadecimal digits for halab and our course, with or without `test_*.py`."""
-    named = _named([])
-    return _of({path: name for path, name in named.items() if checks or not path.match(TESTS)})
+def digest_course(*, with_checks: bool = True) -> str:
+    """Return twelve hexadecimal digits for halab and our course, with or without `test_*.py`."""
+    named = _name_files([])
+    return _digest_files(
+        {path: name for path, name in named.items() if with_checks or not path.match(TESTS)}
+    )
 
 
-def of_own_files(*, checks: bool = True) -> dict[str, str]:
-    """Chapter -> a digest of the files in a teacher's folder that can affect its grade, if any can.
+def digest_teacher_files(*, with_checks: bool = True) -> dict[str, str]:
+    """Map each chapter to a digest of the files in a teacher's folder that can affect its grade.
 
-    `checks`: whether `test_*.py` counts.
+    A chapter without such files is left out. `with_checks` says whether `test_*.py` counts.
     """
     chapter_manifests, digests = manifests.read_all(), {}
-    own_manifests = [
+    teacher_manifests = [
         manifest for manifest in chapter_manifests.values() if manifest.folder != NOTEBOOKS
     ]
     for folder in manifests.list_teacher_folders():
-        paths = {str(path.relative_to(folder)): path for path in files(folder)}
+        paths = {str(path.relative_to(folder)): path for path in walk_files(folder)}
         code = {name: _read_code(path) for name, path in paths.items()}
         for chapter in chapter_manifests:
-            names = _select_own_files(code, chapter)
-            names = {name for name in names if checks or not paths[name].match(TESTS)}
-            digest = _of({paths[name]: name for name in names}) if names else ""
-            if checks and ACCEPTS_RESOURCES in _numbers_up_to(chapter):
-                resources = {name for manifest in own_manifests for name in manifest.resources}
+            names = _select_teacher_files(code, chapter)
+            names = {name for name in names if with_checks or not paths[name].match(TESTS)}
+            digest = _digest_files({paths[name]: name for name in names}) if names else ""
+            if with_checks and ACCEPTS_RESOURCES in _collect_numbers_up_to(chapter):
+                resources = {name for manifest in teacher_manifests for name in manifest.resources}
                 digest += ",".join(sorted(resources))
             if digest:
                 digests[chapter] = digest
     return digests
 
 
-def select_held_back(checks: dict[str, str], chapter: str) -> dict[str, str]:
-    """Those of the held-back files (name -> text) that can affect the grade of a chapter."""
-    numbers = _numbers_up_to(chapter)
-    if not any(_number_of(name) in numbers for name in checks):
+def select_held_back(held_back: dict[str, str], chapter: str) -> dict[str, str]:
+    """Return those of the held-back files (name -> text) that can affect a chapter's grade."""
+    numbers = _collect_numbers_up_to(chapter)
+    if not any(_parse_chapter_number(name) in numbers for name in held_back):
         return {}
-    return {name: checks[name] for name in _select_used(checks, numbers)}
+    return {name: held_back[name] for name in _select_used(held_back, numbers)}
 
 
-def _select_own_files(code: dict[str, str], chapter: str) -> set[str]:
-    """The files of a teacher's folder that a chapter can use. `code`: file -> its Python code."""
-    numbers = _numbers_up_to(chapter)
+def _select_teacher_files(code: dict[str, str], chapter: str) -> set[str]:
+    """Return the files of a teacher's folder that a chapter can use. `code`: file -> its code."""
+    numbers = _collect_numbers_up_to(chapter)
     names = _select_used(code, numbers)
-    has_teacher_code = any(_number_of(name) in numbers for name in code)
+    has_teacher_code = any(_parse_chapter_number(name) in numbers for name in code)
     if chapter in manifests.read(NOTEBOOKS) and not has_teacher_code:
         # None of the teacher's code runs in such a chapter.
         names = {name for name in names if name.startswith("incidents/")}
@@ -81,11 +83,11 @@ def _select_own_files(code: dict[str, str], chapter: str) -> set[str]:
 
 
 def _select_used(code: dict[str, str], numbers: set[str]) -> set[str]:
-    """The files of the chapters with these numbers, and those that all chapters share.
+    """Return the files of the chapters with these numbers, and those that all chapters share.
 
     Another chapter's file counts only if one of these names it. `code`: file -> its Python code.
     """
-    used = [name for name in code if _number_of(name) in {"", *numbers}]
+    used = [name for name in code if _parse_chapter_number(name) in {"", *numbers}]
     others = code.keys() - set(used)
     for user in used:  # the list grows, so we also follow what the named files name
         named = {name for name in others if Path(name).stem in code[user]}
@@ -94,8 +96,8 @@ def _select_used(code: dict[str, str], numbers: set[str]) -> set[str]:
     return set(used)
 
 
-def _numbers_up_to(chapter: str) -> set[str]:
-    """The numbers of a chapter and of those that it builds on."""
+def _collect_numbers_up_to(chapter: str) -> set[str]:
+    """Return the numbers of a chapter and of those that it builds on."""
     chapter_manifests, numbers = manifests.read_all(), {chapter[:2]}
     while chapter in chapter_manifests and (previous := chapter_manifests[chapter].after):
         chapter = previous
@@ -103,77 +105,80 @@ def _numbers_up_to(chapter: str) -> set[str]:
     return numbers
 
 
-def _number_of(name: str) -> str:
-    """`50` for `50-motd.toml`, `chapter_50.py` and `test_50_motd.py`; empty for a shared file."""
-    found = re.fullmatch(
+def _parse_chapter_number(name: str) -> str:
+    """Return `50` for `50-motd.toml`, `chapter_50.py` or `test_50_motd.py`; "" for other files."""
+    match = re.fullmatch(
         r"(\d\d)-[^/]*\.(?:ipynb|toml)|(?:chapter|test)_(\d\d)(?:_[^/]*)?\.py", name
     )
-    return (found[1] or found[2]) if found else ""
+    return (match[1] or match[2]) if match else ""
 
 
 def _read_code(path: Path) -> str:
-    """The text of a module or a notebook; empty for any other file, or if it cannot be read."""
+    """Return the code of a module or a notebook; empty for any other or unreadable file."""
     if path.suffix in (".py", ".ipynb"):
-        with suppress(OSError, *NO_NOTEBOOK):
-            return path.read_text() if path.suffix == ".py" else str(_code_cells(path))
+        with suppress(OSError, *NOTEBOOK_ERRORS):
+            return path.read_text() if path.suffix == ".py" else str(_read_code_cells(path))
     return ""
 
 
-def of_chapters(notebooks: list[Path]) -> str:
-    """The same for the disks at the end of these chapters, on which no check leaves a trace.
+def digest_snapshot_inputs(notebooks: list[Path]) -> str:
+    """Return a digest of the files that decide what these chapters leave on the nodes' disks.
 
-    A teacher's folder counts only if it has one of them.
+    Checks leave no trace there, so they do not count. A teacher's folder counts only if it has one
+    of these chapters.
     """
     parents = [path.parent for path in notebooks]
-    named = _named([folder for folder in manifests.list_teacher_folders() if folder in parents])
+    named = _name_files(
+        [folder for folder in manifests.list_teacher_folders() if folder in parents]
+    )
     named = {path: name for path, name in named.items() if not path.match(TESTS)}
-    return _of(named | {path: path.name for path in notebooks})
+    return _digest_files(named | {path: path.name for path in notebooks})
 
 
-def files(folder: Path) -> Iterator[Path]:
-    """The files that count, in a folder and below it."""
-    for path in _entries(folder):
+def walk_files(folder: Path) -> Iterator[Path]:
+    """Yield the files that count for a digest, in a folder and below it."""
+    for path in _list_entries(folder):
         if not LEFT_OUT.fullmatch(path.name):
-            yield from _below(path, [os.path.realpath(folder)])
+            yield from _walk(path, [os.path.realpath(folder)])
 
 
-def _named(own: list[Path]) -> dict[Path, str]:
-    """File -> a name that is the same anywhere, for halab, our course and these folders."""
+def _name_files(teacher_folders: list[Path]) -> dict[Path, str]:
+    """Map the files of halab, our course and these folders to names that are the same anywhere."""
     named = {}
-    for number, folder in enumerate([*PACKAGES, CHECKS, NOTEBOOKS, *own]):
-        for path in files(folder):
+    for number, folder in enumerate([*PACKAGES, CHECKS, NOTEBOOKS, *teacher_folders]):
+        for path in walk_files(folder):
             named[path] = f"{number}{str(path).removeprefix(str(folder))}"
     return named
 
 
-def _of(named: dict[Path, str]) -> str:
-    """The digest of these files, each under its name."""
+def _digest_files(named: dict[Path, str]) -> str:
+    """Return the digest of these files (path -> name), in which each counts with its name."""
     parts = []
     for path, name in named.items():
         with suppress(OSError):  # a chapter cannot read such a file either
-            parts.append((name, _of_file(path)))
+            parts.append((name, _digest_file(path)))
     return hashlib.sha256(json.dumps(sorted(parts)).encode()).hexdigest()[:12]
 
 
-def _below(path: Path, above: Collection[str]) -> Iterator[Path]:
-    """A file, or the files below a folder. A link may lead back to one of the folders `above`."""
+def _walk(path: Path, above: Collection[str]) -> Iterator[Path]:
+    """Yield a file, or the files below a folder. Links back to a folder `above` are skipped."""
     if os.path.isfile(path):
         yield path
     elif (real := os.path.realpath(path)) not in above:
-        for entry in _entries(path):
-            yield from _below(entry, [*above, real])
+        for entry in _list_entries(path):
+            yield from _walk(entry, [*above, real])
 
 
-def _entries(folder: Path) -> Iterator[Path]:
-    """What is in a folder, without what Python and editors leave there."""
+def _list_entries(folder: Path) -> Iterator[Path]:
+    """Yield what is in a folder, without what Python and editors leave there."""
     with suppress(OSError):
         for name in os.listdir(folder):
             if not name.startswith((".", "__pycache__")) and not name.endswith("~"):
                 yield folder / name
 
 
-def _code_cells(notebook: Path) -> list[list]:
-    """The text and the `METADATA` of each code cell."""
+def _read_code_cells(notebook: Path) -> list[list]:
+    """Return the text and the `METADATA` of each code cell."""
     code = []
     for cell in json.loads(notebook.read_bytes())["cells"]:
         if cell["cell_type"] == "code":
@@ -181,10 +186,10 @@ def _code_cells(notebook: Path) -> list[list]:
     return code
 
 
-def _of_file(path: Path) -> str:
-    """Of a notebook only the code cells count. Raises OSError."""
+def _digest_file(path: Path) -> str:
+    """Return the digest of a file; of a notebook, only the code cells count. Raises OSError."""
     if path.suffix == ".ipynb":
-        with suppress(*NO_NOTEBOOK):
-            code = _code_cells(path)
+        with suppress(*NOTEBOOK_ERRORS):
+            code = _read_code_cells(path)
             return hashlib.sha256(json.dumps(code, sort_keys=True).encode()).hexdigest()
     return hashlib.sha256(path.read_bytes()).hexdigest()

@@ -30,24 +30,24 @@ def remove_tree(folder: Path) -> None:
     if folder.is_symlink() or not folder.is_dir():
         folder.unlink(missing_ok=True)
         return
-    for mount in mounts_below(folder):
+    for mount in list_mounts_below(folder):
         command = ["umount", "--no-canonicalize", str(mount)]
         subprocess.run(command, check=False, capture_output=True)
-    if left := mounts_below(folder):
-        message = f"{left[0]} is still mounted, so {folder} was not removed"
-        raise LabError(message, fix=f"umount {left[0]}")
+    if remaining := list_mounts_below(folder):
+        message = f"{remaining[0]} is still mounted, so {folder} was not removed"
+        raise LabError(message, fix=f"umount {remaining[0]}")
     shutil.rmtree(folder, ignore_errors=True)
 
 
-def mounts_below(folder: Path) -> list[Path]:
-    """The mount points at or below a folder, deepest first."""
+def list_mounts_below(folder: Path) -> list[Path]:
+    """Return the mount points at or below a folder, the deepest first."""
     top = Path(os.path.realpath(folder))
-    below = [point for point in mount_points() if point.is_relative_to(top)]
+    below = [point for point in read_mount_points() if point.is_relative_to(top)]
     return sorted(below, key=lambda point: len(point.parts), reverse=True)
 
 
-def mount_points() -> Iterator[Path]:
-    """Every mount point that this process sees (proc_pid_mountinfo(5))."""
+def read_mount_points() -> Iterator[Path]:
+    """Yield every mount point that this process sees (proc_pid_mountinfo(5))."""
     for line in Path("/proc/self/mountinfo").read_text(errors="surrogateescape").splitlines():
         # The fifth field is the mount point. It has octal escapes, such as \040 for a blank.
         name = line.split()[4].encode(errors="surrogateescape").decode("unicode_escape")

@@ -7,7 +7,7 @@ from matplotlib.figure import Figure
 from matplotlib.text import Text
 from matplotlib.transforms import Bbox
 
-from halab.desk.picture import svg
+from halab.desk.picture import make_svg
 
 
 def labels(figure: Figure) -> list[Text]:
@@ -46,6 +46,6 @@ def faults(figure: Figure) -> list[str]:
     for label in labels(figure):
         if float(label.get_fontsize()) * figure.dpi / 72 < 11:
             found.append(f"{label.get_text()!r} is too small")
-    body = re.sub(r"<style>.*?</style>", "", svg(figure))
+    body = re.sub(r"<style>.*?</style>", "", make_svg(figure))
     found += [f"{colour} stays in a dark theme" for colour in re.findall(r"#[0-9a-f]{6}\b", body)]
     return found

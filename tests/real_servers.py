@@ -134,6 +134,6 @@ def here_document(path: str, text: str) -> str:
     """The command that writes what a cell with `--file` does. Only the course's variables count."""
     lines = [line for line in text.splitlines() if line not in (exercises.BEGIN, exercises.END)]
     marks = {name: f"\0{{{name}}}" for name in Settings().names}
-    marked = _file_cells.filled("\n".join(lines), marks)
+    marked = _file_cells.fill_in_variables("\n".join(lines), marks)
     escaped = re.sub(r"[\\$`]", r"\\\g<0>", marked).replace("\0", "$")
     return f"cat > {path} <<END_OF_FILE\n{escaped}\nEND_OF_FILE\n"

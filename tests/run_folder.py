@@ -19,8 +19,8 @@ LAB = LabFacts(
 def watched(label: str, *servers: str | None) -> nbformat.NotebookNode:
     """The output of a watch whose client asked once a second. The fault follows the first time."""
     samples = [Sample(sent=k, done=k, node=node) for k, node in enumerate(servers)]
-    seen = _watch._failover(History(samples, marks=[(0.5, label)]))
-    metadata = _watch._as_metadata(label, *seen)
+    seen = _watch._summarize_failover(History(samples, marks=[(0.5, label)]))
+    metadata = _watch._make_output_metadata(label, *seen)
     return new_output("display_data", {"text/plain": label}, metadata=metadata)
 
 

@@ -2,7 +2,7 @@
 
 from halab.access.http import ask
 from halab.cluster import cib_edits
-from halab.desk.second_try import END_START
+from halab.desk.second_try import KILL_START_SCRIPT
 from halab.drills import until
 from halab.experiments.undo import undo_experiments
 from halab.lab.lab import Lab
@@ -107,7 +107,7 @@ def _replace_overlapping_lines(lab: Lab) -> bool:
         if not _has_overlap([line.split()[1] for line in lines]):
             return False
         node.check_output(_build_listen_edit(LISTEN_EVERYWHERE))
-        node.run(END_START, "WebSite")  # the agent would wait until its timeout
+        node.run(KILL_START_SCRIPT, "WebSite")  # the agent would wait until its timeout
         return True
 
     running = _list_running_nodes(lab)

@@ -12,7 +12,7 @@ from matplotlib.patches import Patch
 
 from halab.core.errors import StudentError
 from halab.desk.colours import BAD, INK, SERIES
-from halab.desk.picture import Picture, plot_area
+from halab.desk.picture import Picture, make_plot_area
 
 #: The height of a lane with its title, in pixels.
 HEIGHT = 52
@@ -46,7 +46,7 @@ def draw_lanes(sentence: str, lanes: list[Lane], colours: dict[str, str], fault:
 def _draw(lanes: list[Lane], colours: dict[str, str], fault: str, width: int) -> Figure:
     states = {state for lane in lanes for _, state in lane.events}
     legend = {state: Patch(color=colour) for state, colour in colours.items() if state in states}
-    figure, axes = plot_area(width, HEIGHT * len(lanes), 10, legend)
+    figure, axes = make_plot_area(width, HEIGHT * len(lanes), 10, legend)
     # A lane is one unit high. Its title ends at 0.33, and its bar is centred at 0.65.
     for row, lane in enumerate(lanes):
         for start, end, state in merge_events(lane.events):

@@ -11,7 +11,7 @@ from matplotlib.patches import Patch
 from matplotlib.ticker import FuncFormatter, MultipleLocator
 
 from halab.desk.colours import BAD, INK, OFF, TEXT
-from halab.desk.picture import Picture, plot_area, text_width
+from halab.desk.picture import Picture, make_plot_area, measure_text
 from halab.lab.incident_results import (
     FAILED_CHECK,
     GAVE_UP,
@@ -49,13 +49,13 @@ def _make_figure(events: list[Event], width: int) -> Figure:
     markers = {event.kind: MARKERS[event.kind] for event in events if event.kind in MARKERS}
     legend: dict = {state: Patch(color=COLOURS[state]) for state in COLOURS if state in states}
     legend |= {kind: _make_markers([], marker) for kind, marker in markers.items()}
-    figure, axes = plot_area(width, 64, 20, legend)
+    figure, axes = make_plot_area(width, 64, 20, legend)
     for (start, stop, label), state in zip(bars, states, strict=True):
         axes.barh(
             0.35, stop - start, height=0.45, left=start, color=COLOURS[state], lw=0.5, ec=TEXT
         )
         bar_width = (stop - start) / duration * (width - MARGIN)
-        if text_width(label) + PADDING < bar_width:
+        if measure_text(label) + PADDING < bar_width:
             axes.text((start + stop) / 2, 0.34, label, color=TEXT, ha="center", va="center")
     for kind, marker in markers.items():
         times = [event.seconds for event in events if event.kind == kind]

@@ -1,4 +1,4 @@
-"""What happens when the cell of an exercise runs without an answer."""
+"""Make the cell of an exercise that runs without an answer remind the student of its task."""
 
 import re
 from contextlib import suppress
@@ -14,12 +14,12 @@ from halab.lab.lab import current
 
 
 def is_blank_cell(text: str) -> bool:
-    """True if a cell has nothing below its first line, or only the stub of an exercise."""
+    """Tell whether the text below a cell's first line is empty, or only the stub of an exercise."""
     return text.strip() in ("", MISSING, STUB)
 
 
-class Unanswered:
-    """Makes a blank exercise say so. Python or a shell would only report an unknown name.
+class BlankCellTransformer:
+    """Replaces a blank exercise by a reminder. Python or a shell would report an unknown name.
 
     A blank exercise with `--file` fetches that file instead.
     """
@@ -28,7 +28,7 @@ class Unanswered:
         """Replace the text of a blank cell (IPython, "Custom input transformation")."""
         source = "".join(lines)
         head, _, body = source.partition("\n")
-        exercise = running_exercise()
+        exercise = find_running_exercise()
         if not exercise and (option := re.match(r"%%.*--exercise[ =]+(\S+)", head)):
             with suppress(UsageError):
                 exercise = exercises.find(option[1])
@@ -64,7 +64,7 @@ def _make_reminder_code(exercise: Exercise | None, todo: str) -> list[str]:
         fix += "; skip it only if your previous answer has these commands already"
     elif exercise and exercise.optional:
         fix += "; or skip this optional exercise, and go on with the next cell"
-    elif exercise and (others := _unchecked(exercise.chapter)):
+    elif exercise and (others := _list_unchecked(exercise.chapter)):
         fix += f"; not checked yet in this chapter: {', '.join(others)}"
     message = f"{name} {NO_ANSWER}"
     return [
@@ -73,18 +73,21 @@ def _make_reminder_code(exercise: Exercise | None, todo: str) -> list[str]:
     ]
 
 
-def running_exercise(name: str = "") -> Exercise | None:
-    """The exercise whose cell runs, if it has this name. Chapters may share names and ids."""
-    cell = questions.get_running_cell_id()
+def find_running_exercise(name: str = "") -> Exercise | None:
+    """Return the exercise whose cell is running, or None. With `name`, it must have that name.
+
+    Chapters may share names and ids, so this kernel's chapter comes first.
+    """
+    cell_id = questions.get_running_cell_id()
     kernel_exercises = exercises.list_in_chapter(exercises.this_kernel.chapter)
-    for one in [*kernel_exercises, *exercises.read_all().values()]:
-        if one.cell == cell and name in ("", one.name):
-            return one
+    for exercise in [*kernel_exercises, *exercises.read_all().values()]:
+        if exercise.cell == cell_id and name in ("", exercise.name):
+            return exercise
     return None
 
 
-def _unchecked(chapter: str) -> list[str]:
-    """The names of a chapter's exercises that were not checked in this lab."""
+def _list_unchecked(chapter: str) -> list[str]:
+    """Return the names of a chapter's exercises that were not checked in this lab."""
     settings = current().settings
-    found = [one.name for one in exercises.list_in_chapter(chapter) if one.checks]
-    return [name for name in found if not exercises.has_attempt(name, settings, chapter)]
+    names = [exercise.name for exercise in exercises.list_in_chapter(chapter) if exercise.checks]
+    return [name for name in names if not exercises.has_attempt(name, settings, chapter)]

@@ -6,12 +6,12 @@ from halab.core.command import run_here
 from halab.core.long_texts import KEPT, MAX_CHARACTERS, build_limit_filter
 from halab.core.timeouts import seconds
 from halab.desk import _long_cells
-from halab.desk._cell_scripts import DEADLINE, preamble
+from halab.desk._cell_scripts import DEADLINE, make_preamble
 from halab.lab.lab import Lab
 
 #: Runs a command in the console's own shell, which keeps its folder and its variables. With files
 #: for input and output, a pager only prints, and vi gives up.
-_TYPED = """{start}; halab_out=$(mktemp); ( {trim} "$halab_out" &> /dev/null & ); {{ {command}
+_WRAPPER = """{start}; halab_out=$(mktemp); ( {trim} "$halab_out" &> /dev/null & ); {{ {command}
 }} < /dev/null &>> "$halab_out"; halab_code=$?; {show} < "$halab_out"; rm "$halab_out"; \
 (exit "$halab_code")"""
 #: Keeps that file small, so that an endless output does not fill the node's /tmp.
@@ -20,52 +20,57 @@ do [ "$size" -lt {most} ] || truncate --no-create --size {kept} "$0"; done'"""
 #: What bash says about a command whose end is missing: a quote, `done`, the end of a here-document.
 UNFINISHED = re.compile(r"unexpected (EOF|end of file).*|delimited by end-of-file.*")
 #: The quote or the word that bash then names as missing.
-_WANTED = re.compile(r"(?:matching|wanted) `(.*)'")
+_WANTED_END = re.compile(r"(?:matching|wanted) `(.*)'")
 
 
-def as_typed(lab: Lab, command: str) -> str:
-    """What a console gets for one command. A console is too slow for more than a notebook shows."""
-    return _TYPED.format(
-        start=preamble(lab),
+def wrap_for_console(lab: Lab, command: str) -> str:
+    """Return the line to type on a console for one command of a cell.
+
+    It limits the output to what a notebook shows, because a console is too slow for more.
+    """
+    return _WRAPPER.format(
+        start=make_preamble(lab),
         trim=_TRIM.format(limit=seconds(DEADLINE), most=KEPT, kept=2 * MAX_CHARACTERS),
-        command=_long_cells.for_terminal(command),
+        command=_long_cells.wrap_for_terminal(command),
         show=build_limit_filter(MAX_CHARACTERS),
     )
 
 
-def console_commands(cell: str) -> list[str]:
+def split_commands(cell: str) -> list[str]:
     """Return the commands of a cell without comments and empty lines, as a person types them.
 
     A command of several lines stays together: a loop, a here-document or a text in quotes.
     """
-    found = []
+    commands = []
     command: list[str] = []
     missing = ""
     for line in cell.splitlines():
-        goes_on = bool(command) and command[-1].endswith("\\")
+        is_continued = bool(command) and command[-1].endswith("\\")
         command.append(line)
         if line.endswith("\\"):
             continue
-        if goes_on or _may_change(line, missing):  # asking bash about each line would take minutes
-            missing = missing_end("\n".join(command))
+        if is_continued or _may_change_missing_end(
+            line, missing
+        ):  # asking bash about each line would take minutes
+            missing = describe_missing_end("\n".join(command))
         if not missing:
-            found.append("\n".join(command).strip())
+            commands.append("\n".join(command).strip())
             command = []
     if command:
-        found.append("\n".join(command).strip())
-    return [command for command in found if command and not command.startswith("#")]
+        commands.append("\n".join(command).strip())
+    return [command for command in commands if command and not command.startswith("#")]
 
 
-def _may_change(line: str, missing: str) -> bool:
-    """False if a command still lacks the same end, or none, after this line."""
-    if wanted := _WANTED.search(missing):
+def _may_change_missing_end(line: str, missing: str) -> bool:
+    """Tell whether this line can begin or end a construct, so that bash must be asked again."""
+    if wanted := _WANTED_END.search(missing):
         return wanted[1] in line
     return line.strip()[:1] not in ("", "#")
 
 
-def missing_end(command: str) -> str:
-    """What bash says about the missing end of a command; empty if the command has its end."""
+def describe_missing_end(command: str) -> str:
+    """Return what bash says about the missing end of a command; empty if it is complete."""
     argv = ("env", "LC_ALL=C", "bash", "-n")
-    said = run_here(*argv, timeout=seconds(10), input=command.encode(errors="replace")).stderr
-    found = UNFINISHED.search(said)
-    return found[0] if found else ""
+    complaint = run_here(*argv, timeout=seconds(10), input=command.encode(errors="replace")).stderr
+    match = UNFINISHED.search(complaint)
+    return match[0] if match else ""

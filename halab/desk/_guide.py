@@ -42,7 +42,10 @@ class NotRun(asking.Declined, InputRejected):
 
 
 class Guide:
-    """One for each kernel. Among IPython's hooks, only an AST transformer can refuse a cell."""
+    """Watches the cells of one kernel.
+
+    It is registered as an AST transformer, because no other hook of IPython can refuse a cell.
+    """
 
     def __init__(self, shell: Any) -> None:
         self.shell = shell
@@ -63,14 +66,14 @@ class Guide:
         self.outdated = False
 
     @property
-    def connected(self) -> bool:
-        """True once the chapter's first cells have run."""
+    def is_connected(self) -> bool:
+        """Whether the chapter's first cells have run, and have made the variable `lab`."""
         return isinstance(self.shell.user_ns.get("lab"), Lab)
 
     @property
     def lab(self) -> Lab:
-        """The notebook's own lab, if it has one."""
-        return self.shell.user_ns["lab"] if self.connected else self._own_lab
+        """The notebook's variable `lab`, or else the current lab."""
+        return self.shell.user_ns["lab"] if self.is_connected else self._own_lab
 
     @cached_property
     def _own_lab(self) -> Lab:
@@ -78,231 +81,274 @@ class Guide:
 
     # -- before a cell ----------------------------------------------------------------------------
 
-    def announce(self, info: ExecutionInfo) -> None:
-        """IPython's event `pre_run_cell`."""
+    def before_cell(self, info: ExecutionInfo) -> None:
+        """Note the text of the cell that starts (IPython's event `pre_run_cell`)."""
         self.source = (info.raw_cell or "") if questions.is_interactive() else ""
         self.step, self.before, self.was_due, self.outdated = None, None, None, False
 
     def visit(self, code: ast.AST) -> ast.AST:
-        """Prepare the cell, and leave its code as it is. Raises NotRun."""
+        """Let the cell run with its code unchanged, or raise NotRun (IPython's AST hook)."""
         source, self.source = self.source, ""  # a magic such as %time comes here once more
-        is_welcome = True
+        may_run = True
         with suppress(HalabError, OSError):  # without a lab, the cell's own error says more
-            if source and (step := _running(source)):
-                is_welcome = self._admit(step, source)
-        if not is_welcome:
+            if source and (step := _find_running_step(source)):
+                may_run = self._admit(step, source)
+        if not may_run:
             raise NotRun("this cell has not run, and your cluster is as it was")
         return code
 
     def _admit(self, step: Step, source: str) -> bool:
+        """Decide whether a chapter's cell may run, and prepare the kernel and the bookmark."""
         paths, chapter = self.lab.settings.paths, outlines.read(step.chapter)
         if step in chapter.first_cells:
             return True
-        standing = ClusterAssessment(self.lab, chapter)
+        assessment = ClusterAssessment(self.lab, chapter)
         # Even a cell that only looks would show something else than its text says.
-        if not step.is_check and standing.blocks_cells:
-            _directions.show(self.lab, _directions.other_cluster(chapter, standing.whose))
+        if not step.is_check and assessment.blocks_cells:
+            _directions.show(
+                self.lab, _directions.describe_unfit_cluster(chapter, assessment.whose)
+            )
             return False
-        if standing.in_practice:
+        if assessment.in_practice:
             return True
-        mark = standing.bookmark
+        bookmark = assessment.bookmark
         if chapter.manifest.anytime:  # the bookmark stays in the main chapter
-            if step.changes and not step.is_check and step.chapter not in mark.visits:
-                mark.visits.append(step.chapter)
-                bookmarks.write(paths, mark)
+            if step.changes and not step.is_check and step.chapter not in bookmark.visits:
+                bookmark.visits.append(step.chapter)
+                bookmarks.write(paths, bookmark)
             self.step = step
             return True
-        if not self.connected and (mark.chapter == step.chapter or mark.has_left(step.chapter)):
-            self._reconnect(chapter, step, mark)
+        if not self.is_connected and (
+            bookmark.chapter == step.chapter or bookmark.has_left(step.chapter)
+        ):
+            self._reconnect(chapter, step, bookmark)
         node_name = self.lab.settings.node_name
         is_unanswered = chapters.MISSING in source or (
             step.exercise and not is_answer(source, step.exercise, node_name)
         )
         if is_unanswered:  # such a cell only prints a reminder, and changes nothing
             return True
-        ahead = standing.find_later_chapter()
-        if ahead not in ("", UNKNOWN) and not mark.last_chapter:
-            mark = Bookmark(chapter=ahead, visits=mark.visits)
+        later_chapter = assessment.find_later_chapter()
+        if later_chapter not in ("", UNKNOWN) and not bookmark.last_chapter:
+            bookmark = Bookmark(chapter=later_chapter, visits=bookmark.visits)
         if step.changes:
-            if not self._admit_change(step, mark, ahead):
+            if not self._admit_change(step, bookmark, later_chapter):
                 return False
-        elif not (step.starts_over or step.is_check or self.correcting or ahead == UNKNOWN):
+        elif not (step.starts_over or step.is_check or self.correcting or later_chapter == UNKNOWN):
             later_changes = [later for later in chapter.steps[step.number :] if later.changes]
-            self.outdated = bool(ahead) or any(map(mark.has_passed, later_changes))
+            self.outdated = bool(later_chapter) or any(map(bookmark.has_passed, later_changes))
         self.step = step
         return True
 
-    def _admit_change(self, step: Step, mark: Bookmark, ahead: str) -> bool:
+    def _admit_change(self, step: Step, bookmark: Bookmark, later_chapter: str) -> bool:
         """Decide whether a cell that changes the cluster may run. If so, update the bookmark.
 
-        `ahead` is the chapter to which the cluster has moved on, if any.
+        `later_chapter` is the chapter to which the cluster has moved on, if any.
         """
         paths = self.lab.settings.paths
-        follow_ups = list(filter(mark.has_passed, outlines.list_follow_ups(step)))
-        if ahead and not self._may_go_back(step, mark, ahead, follow_ups):
+        follow_ups = list(filter(bookmark.has_passed, outlines.list_follow_ups(step)))
+        if later_chapter and not self._may_go_back(step, bookmark, later_chapter, follow_ups):
             return False
-        self.correcting = bool(ahead) or mark.has_passed(step)
+        self.correcting = bool(later_chapter) or bookmark.has_passed(step)
         due = [(follow_up.chapter, follow_up.cell) for follow_up in follow_ups]
-        if step != mark.find_next_step(paths):
-            self.was_due = mark.due
-            mark.due = due + [place for place in mark.due if place not in due]
+        if step != bookmark.find_next_step(paths):
+            self.was_due = bookmark.due
+            bookmark.due = due + [place for place in bookmark.due if place not in due]
         # We write it now, because the kernel may not see this cell's end.
-        bookmarks.write(paths, mark if ahead else self._arrive(step, mark))
+        bookmarks.write(
+            paths, bookmark if later_chapter else self._move_bookmark_to(step, bookmark)
+        )
         return True
 
-    def _may_go_back(self, step: Step, mark: Bookmark, ahead: str, follow_ups: list[Step]) -> bool:
-        if self.agreed or (step.chapter, step.cell) in mark.due:  # we have asked for that cell
+    def _may_go_back(
+        self, step: Step, bookmark: Bookmark, later_chapter: str, follow_ups: list[Step]
+    ) -> bool:
+        if self.agreed or (step.chapter, step.cell) in bookmark.due:  # we have asked for that cell
             return True
-        _directions.show(self.lab, _directions.stake(step, mark, ahead, follow_ups))
+        _directions.show(
+            self.lab, _directions.describe_risk(step, bookmark, later_chapter, follow_ups)
+        )
         with suppress(EOFError):
             self.agreed = asking.confirm("", "Run it anyway?")
         return self.agreed
 
-    def _arrive(self, step: Step, mark: Bookmark) -> Bookmark:
-        """The bookmark before this cell, unless the student only repeats it or looks ahead."""
+    def _move_bookmark_to(self, step: Step, bookmark: Bookmark) -> Bookmark:
+        """Return the bookmark, moved to this step unless the student repeats it or skips ahead."""
         paths = self.lab.settings.paths
-        if mark.chapter != step.chapter:
+        if bookmark.chapter != step.chapter:
             if step.is_check or not self._may_enter(step.chapter):
-                return mark
-            self.before = mark
-            earlier = [name for name in (*mark.earlier, mark.chapter) if name]
-            kept = mark.model_dump(include={"built", "due", "visits"})
-            mark = Bookmark(chapter=step.chapter, earlier=earlier, **kept)
-        elif not mark.is_moved_by(step, paths):
-            return mark
+                return bookmark
+            self.before = bookmark
+            earlier = [name for name in (*bookmark.earlier, bookmark.chapter) if name]
+            kept_fields = bookmark.model_dump(include={"built", "due", "visits"})
+            bookmark = Bookmark(chapter=step.chapter, earlier=earlier, **kept_fields)
+        elif not bookmark.is_moved_by(step, paths):
+            return bookmark
         if self.before or not step.needs_previous:
-            mark.boot = saved_clusters.last_boot(paths)
-        mark.cell = step.cell
-        return mark
+            bookmark.boot = saved_clusters.last_boot(paths)
+        bookmark.cell = step.cell
+        return bookmark
 
-    def _may_enter(self, name: str) -> bool:
+    def _may_enter(self, chapter_name: str) -> bool:
         """We look at the nodes again, because this kernel may be older than a reset."""
-        chapter = outlines.read(name)
+        chapter = outlines.read(chapter_name)
         if self.refused or chapter.manifest.anytime:
             return False
-        return self.connected and ClusterAssessment(self.lab, chapter).can_begin()
+        return self.is_connected and ClusterAssessment(self.lab, chapter).can_begin()
 
-    def _reconnect(self, chapter: Outline, step: Step, mark: Bookmark) -> None:
+    def _reconnect(self, chapter: Outline, step: Step, bookmark: Bookmark) -> None:
         """Run the chapter's first cells for a student who goes on in its middle."""
         try:
-            for first in chapter.first_cells:
-                source = rename_nodes(first.source, self.lab.settings.node_name)
+            for first_step in chapter.first_cells:
+                source = rename_nodes(first_step.source, self.lab.settings.node_name)
                 self.shell.ex(self.shell.transform_cell(source))
         except Exception as error:  # IPython would drop this guide, and run the cell unasked
             print(f"The chapter's first cells have failed: {error}")
-        if self.connected and mark.chapter == step.chapter:
-            self._resume(mark)
-            is_there = step == mark.find_next_step(self.lab.settings.paths)
-            way = "" if is_there else _directions.where_to_go_on(self.lab, mark)
-            down = _directions.what_is_down(self.lab, mark)
-            _directions.show(self.lab, down, _directions.still_due(mark), way)
+        if self.is_connected and bookmark.chapter == step.chapter:
+            self._resume(bookmark)
+            is_next_step = step == bookmark.find_next_step(self.lab.settings.paths)
+            where_to_go_on = (
+                "" if is_next_step else _directions.describe_where_to_go_on(self.lab, bookmark)
+            )
+            what_is_down = _directions.describe_what_is_down(self.lab, bookmark)
+            _directions.show(
+                self.lab, what_is_down, _directions.describe_due_cells(bookmark), where_to_go_on
+            )
 
-    def _resume(self, mark: Bookmark) -> None:
-        _variables.restore(self.shell.user_ns, mark)
-        resumed = prerequisites.find_hook(chapters.all_manifests()[mark.chapter], "resumed")
-        if resumed and mark.cell and mark.boot != saved_clusters.last_boot(self.lab.settings.paths):
+    def _resume(self, bookmark: Bookmark) -> None:
+        """Restore the chapter's variables, and after a boot call the chapter's hook `resumed`."""
+        _variables.restore(self.shell.user_ns, bookmark)
+        resumed_hook = prerequisites.find_hook(
+            chapters.all_manifests()[bookmark.chapter], "resumed"
+        )
+        if (
+            resumed_hook
+            and bookmark.cell
+            and bookmark.boot != saved_clusters.last_boot(self.lab.settings.paths)
+        ):
             with suppress(HalabError):  # a cell that needs the silent node will say so
-                resumed(self.lab)
+                resumed_hook(self.lab)
 
     # -- after a cell -----------------------------------------------------------------------------
 
-    def conclude(self, result: ExecutionResult | None) -> None:
-        """IPython's event `post_run_cell`."""
+    def after_cell(self, result: ExecutionResult | None) -> None:
+        """Move the bookmark, or explain a failure (IPython's event `post_run_cell`)."""
         step, self.step, self.source = self.step, None, ""
         if not result or not result.info or not questions.is_interactive():
             return
         with suppress(HalabError, OSError):
-            is_repeat = getattr(result.error_in_exec, "fix", "") == _repeats.SENTENCE
+            is_repeat = getattr(result.error_in_exec, "fix", "") == _repeats.REPEAT_ADVICE
             if step and (result.success or is_repeat):
-                self._leave(step)
+                self._finish_step(step)
             elif step:
                 if self.before and not isinstance(result.error_in_exec, KeyboardInterrupt):
                     bookmarks.write(self.lab.settings.paths, self.before)
                 elif _was_refused(step, result.error_in_exec):
                     self._withdraw_follow_ups()
-                _directions.show(self.lab, _variables.origin(step, result.error_in_exec))
+                _directions.show(
+                    self.lab, _variables.explain_missing_variable(step, result.error_in_exec)
+                )
             elif outlines.CONNECTING_LINE.search(result.info.raw_cell or ""):
                 self.refused = not result.success
                 if result.success:
                     self._greet(exercises.this_kernel.chapter)
 
     def _withdraw_follow_ups(self) -> None:
-        """halab has refused a given cell on this cluster, so there is nothing to complete."""
+        """Forget the follow-ups of a cell that halab has refused, because it changed nothing."""
         if self.was_due is not None:
             paths = self.lab.settings.paths
             bookmarks.write(paths, bookmarks.read(paths).model_copy(update={"due": self.was_due}))
 
     def _greet(self, chapter: str) -> None:
+        """Tell the student where to go on, once the notebook is connected to the lab."""
         lab = self.lab
-        mark = bookmarks.read(lab.settings.paths)
-        if chapter and mark.chapter == chapter:
-            self._resume(mark)
-            down, way = _directions.what_is_down(lab, mark), _directions.where_to_go_on(lab, mark)
-            _directions.show(lab, down, _directions.still_due(mark), way)
-        elif mark.has_left(chapter):
-            _directions.show(lab, _directions.still_due(mark), _directions.moved_on(lab, mark))
+        bookmark = bookmarks.read(lab.settings.paths)
+        if chapter and bookmark.chapter == chapter:
+            self._resume(bookmark)
+            what_is_down, where_to_go_on = (
+                _directions.describe_what_is_down(lab, bookmark),
+                _directions.describe_where_to_go_on(lab, bookmark),
+            )
+            _directions.show(
+                lab, what_is_down, _directions.describe_due_cells(bookmark), where_to_go_on
+            )
+        elif bookmark.has_left(chapter):
+            _directions.show(
+                lab,
+                _directions.describe_due_cells(bookmark),
+                _directions.describe_moved_on(lab, bookmark),
+            )
         else:
             ready = "This notebook is connected to your lab."
-            _directions.show(lab, _directions.still_due(mark), ready)
+            _directions.show(lab, _directions.describe_due_cells(bookmark), ready)
 
-    def _leave(self, step: Step) -> None:
-        """Move the bookmark behind a cell that has worked, and say what must follow it."""
+    def _finish_step(self, step: Step) -> None:
+        """Move the bookmark past a cell that has succeeded, and say what must follow it."""
         paths, steps = self.lab.settings.paths, outlines.read_steps(step.chapter)
-        mark = bookmarks.read(paths)
-        is_known = mark.chapter == step.chapter or mark.has_left(step.chapter)
+        bookmark = bookmarks.read(paths)
+        is_known = bookmark.chapter == step.chapter or bookmark.has_left(step.chapter)
         if step.starts_over and (is_known or self._may_enter(step.chapter)):
-            due = [(chapter, cell) for chapter, cell in mark.due if chapter < step.chapter]
-            visits = [visit for visit in mark.visits if _outlives(visit, step.chapter)]
-            built = _still_ours(mark.last_solved_chapter, step.chapter)
-            mark = Bookmark(
+            due = [(chapter, cell) for chapter, cell in bookmark.due if chapter < step.chapter]
+            visits = [visit for visit in bookmark.visits if _visit_survives(visit, step.chapter)]
+            built = _find_surviving_solved_chapter(bookmark.last_solved_chapter, step.chapter)
+            bookmark = Bookmark(
                 chapter=step.chapter, cell=step.cell, due=due, visits=visits, built=built
             )
             self.agreed = self.correcting = False
-        if step.changes or (step.chapter, step.cell) in mark.due:
-            mark.due = [place for place in mark.due if place != (step.chapter, step.cell)]
-            _directions.show(self.lab, _directions.still_due(mark) if self.correcting else "")
-        if mark.chapter == step.chapter:
-            if mark.is_moved_by(step, paths):
-                mark.cell = "" if step == steps[-1] else steps[step.number + 1].cell
+        if step.changes or (step.chapter, step.cell) in bookmark.due:
+            bookmark.due = [place for place in bookmark.due if place != (step.chapter, step.cell)]
+            _directions.show(
+                self.lab, _directions.describe_due_cells(bookmark) if self.correcting else ""
+            )
+        if bookmark.chapter == step.chapter:
+            if bookmark.is_moved_by(step, paths):
+                bookmark.cell = "" if step == steps[-1] else steps[step.number + 1].cell
                 if not step.needs_previous:
-                    mark.boot = saved_clusters.last_boot(paths)
-            if self.connected:
-                _variables.keep(self.shell.user_ns, mark)
-        if mark.last_chapter:
-            bookmarks.write(paths, mark)
+                    bookmark.boot = saved_clusters.last_boot(paths)
+            if self.is_connected:
+                _variables.save(self.shell.user_ns, bookmark)
+        if bookmark.last_chapter:
+            bookmarks.write(paths, bookmark)
         if step == steps[-1] and step.is_check and _is_finished(step.chapter):
-            _directions.show(self.lab, _directions.next_chapter(step.chapter, mark, paths))
+            _directions.show(
+                self.lab, _directions.describe_next_chapter(step.chapter, bookmark, paths)
+            )
 
 
-def _running(source: str) -> Step | None:
-    """The step of the cell that runs. Chapters may share ids, so the kernel's own comes first."""
-    cell = questions.get_running_cell_id()
-    own = exercises.this_kernel.chapter or Path(os.environ.get("JPY_SESSION_NAME", "")).stem
-    names = [own] if own in chapters.names() else chapters.names()
-    found = [step for name in names if cell and (step := outlines.find(name, cell))]
-    if len(found) == 1:
-        return found[0]
+def _find_running_step(source: str) -> Step | None:
+    """Return the step of the running cell. Chapters may share ids, so this kernel's comes first."""
+    cell_id = questions.get_running_cell_id()
+    kernel_chapter = (
+        exercises.this_kernel.chapter or Path(os.environ.get("JPY_SESSION_NAME", "")).stem
+    )
+    names = [kernel_chapter] if kernel_chapter in chapters.names() else chapters.names()
+    steps = [step for name in names if cell_id and (step := outlines.find(name, cell_id))]
+    if len(steps) == 1:
+        return steps[0]
     if option := notebook_file.EXERCISE_OPTION.match(source):  # a copy of an exercise's cell
-        exercise = exercises.find(option[1], own)
+        exercise = exercises.find(option[1], kernel_chapter)
         return outlines.find(exercise.chapter, exercise.cell)
     return None
 
 
-def _outlives(visit: str, chapter: str) -> bool:
-    """True if the work of a visiting chapter stays when this chapter starts over."""
-    record = chapters.all_manifests().get(visit)
-    return bool(record and (record.after or "") < chapter)
+def _visit_survives(visit: str, chapter: str) -> bool:
+    """Tell whether the work of an `anytime` chapter stays when this chapter starts over."""
+    manifest = chapters.all_manifests().get(visit)
+    return bool(manifest and (manifest.after or "") < chapter)
 
 
-def _still_ours(built: str, chapter: str) -> str:
-    """The last chapter up to `built` whose result stays when this chapter starts over."""
-    ours = chapters.list_manifests_up_to(built) if built in chapters.names() else []
-    staying = [one.name for one in outlines.read(chapter).before if one in ours]
+def _find_surviving_solved_chapter(last_solved: str, chapter: str) -> str:
+    """Return the last chapter up to `last_solved` whose result stays when `chapter` starts over."""
+    solved = chapters.list_manifests_up_to(last_solved) if last_solved in chapters.names() else []
+    staying = [earlier.name for earlier in outlines.read(chapter).before if earlier in solved]
     return staying[-1] if staying else ""
 
 
 def _was_refused(step: Step, error: BaseException | None) -> bool:
-    """True if a helper of ours has refused the cluster. Commands may fail after half their work."""
+    """Tell whether a helper of ours has refused the cluster, and so has changed nothing.
+
+    A shell command or an answer does not count, because it may fail after half of its work.
+    """
     return type(error) is StudentError and not step.exercise and not step.source.startswith("%%")
 
 
@@ -311,15 +357,15 @@ def _is_finished(chapter: str) -> bool:
 
 
 def is_outdated(shell: Any) -> bool:
-    """True if the running cell is a demonstration for an earlier state of the cluster."""
+    """Tell whether the running cell is a demonstration for an earlier state of the cluster."""
     hooks = getattr(shell, "ast_transformers", ())
-    return any(isinstance(one, Guide) and one.outdated for one in hooks)
+    return any(isinstance(hook, Guide) and hook.outdated for hook in hooks)
 
 
-def watch(shell: Any) -> None:
+def install(shell: Any) -> None:
     """Give an IPython shell its guide, unless it has one."""
-    if not any(isinstance(one, Guide) for one in shell.ast_transformers):
+    if not any(isinstance(hook, Guide) for hook in shell.ast_transformers):
         guide = Guide(shell)
         shell.ast_transformers.append(guide)
-        shell.events.register("pre_run_cell", guide.announce)
-        shell.events.register("post_run_cell", guide.conclude)
+        shell.events.register("pre_run_cell", guide.before_cell)
+        shell.events.register("post_run_cell", guide.after_cell)

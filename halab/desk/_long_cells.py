@@ -9,13 +9,13 @@ from halab.core.errors import StudentError
 #: is the number of lines.
 LIMIT = 131_000
 #: Linux refuses an argument of this many bytes (execve(2), MAX_ARG_STRLEN).
-ARGUMENT = 131_072
+MAX_ARGUMENT_BYTES = 131_072
 #: A terminal cuts a line after 4095 bytes (termios(3)), and our own commands need some of them.
-TYPED_LINE = 2000
+MAX_TYPED_LINE_BYTES = 2000
 
 
-def encoded(text: str) -> bytes:
-    """The text as a shell gets it. No shell can hold a NUL."""
+def encode(text: str) -> bytes:
+    """Return the text as bytes for a shell, without NUL, which no shell can hold."""
     return text.replace("\0", "").encode(errors="replace")
 
 
@@ -28,18 +28,18 @@ def require_fit(size: int, unit: str) -> None:
         )
 
 
-def bash(text: str) -> str:
-    """The command that runs this text in a new bash, also if it does not fit into one argument."""
-    if len(encoded(text)) < ARGUMENT:
+def make_bash_command(text: str) -> str:
+    """Return the command that runs this text in a new bash, even if it exceeds one argument."""
+    if len(encode(text)) < MAX_ARGUMENT_BYTES:
         return f"bash -c {shlex.quote(text)}"
-    step = ARGUMENT // 5  # a character has up to four bytes
-    parts = [text[start : start + step] for start in range(0, len(text), step)]
+    part_length = MAX_ARGUMENT_BYTES // 5  # a character has up to four bytes
+    parts = [text[start : start + part_length] for start in range(0, len(text), part_length)]
     return shlex.join(["bash", "-c", 'eval "set --; $(printf %s "$@")"', "bash", *parts])
 
 
-def for_terminal(command: str) -> str:
-    """The same command in lines that are short enough for a terminal."""
-    data = encoded(command)
-    if all(len(line) <= TYPED_LINE for line in data.split(b"\n")):
+def wrap_for_terminal(command: str) -> str:
+    """Return a command that does the same, in lines that are short enough for a terminal."""
+    data = encode(command)
+    if all(len(line) <= MAX_TYPED_LINE_BYTES for line in data.split(b"\n")):
         return command
     return f"eval \"$(base64 -d <<< '{base64.encodebytes(data).decode()}')\""

@@ -12,7 +12,7 @@ from halab.core.command import Result
 ENVIRONMENT = "unset TERM; export LC_ALL=C.UTF-8 PAGER=cat"
 #: The lab host has no sudo that works, and needs none. The second part ends each program that has
 #: made the cell's output its input, as vi does.
-ON_HOST = (
+HOST_PREAMBLE = (
     """sudo() { case $1 in -*) echo 'you are root here; leave out sudo' >&2; return 1; esac; """
     """env "$@"; }; export -f sudo; """
     "( while sleep 1 && kill -0 $$; do for p in $(pgrep -g 0); do "
@@ -20,9 +20,9 @@ ON_HOST = (
     "done; done &> /dev/null & ); "
 )
 #: Output that ends by placing the cursor (ECMA-48, CUP): a full screen that waits for a key.
-WAITING = re.compile(r"\x1b\[\d+;\d+H\Z")
+WAITING_FOR_KEY = re.compile(r"\x1b\[\d+;\d+H\Z")
 #: The screen that vi or nano has drawn, which nobody can read in a notebook.
-SCREEN = re.compile(r"(?s)(Vim: Warning|\x1b\[\?2004h).*?(Vim: Finished\.|\x1b\[\?2004l|\Z)")
+EDITOR_SCREEN = re.compile(r"(?s)(Vim: Warning|\x1b\[\?2004h).*?(Vim: Finished\.|\x1b\[\?2004l|\Z)")
 #: What programs say when they find no terminal.
 COMPLAINT = re.compile(
     r"Error opening terminal|input is not a terminal|TERM environment variable not set"
@@ -31,15 +31,17 @@ COMPLAINT = re.compile(
 )
 #: A question that got no answer.
 QUESTION = re.compile(r"(?i)(password|passphrase|username)( for [^\n:]*)?: |[\[(]y(es)?/no?\b")
-_COMMAND = r"(?m)^[ \t]*(sudo +)?"
-#: Commands that leave no such trace, because they say nothing or a node lacks them.
-SILENT = re.compile(
-    _COMMAND + r"((?P<shell>crm( configure| resource| node)?|ssh [\w.@-]+)|(?P<asks>read\b[^<\n]*)"
+_COMMAND_START = r"(?m)^[ \t]*(sudo +)?"
+#: Commands that want a terminal but do not complain, because they say nothing or are missing.
+SILENT_COMMAND = re.compile(
+    _COMMAND_START
+    + r"((?P<shell>crm( configure| resource| node)?|ssh [\w.@-]+)|(?P<asks>read\b[^<\n]*)"
     r"|(vim|emacs|htop|top(?!.* -\w*b))( [^<\n]*)?) *$"
 )
 #: Commands that print until somebody stops them. The cell may do that itself, so we only warn.
-ENDLESS = re.compile(
-    _COMMAND + r"(?P<program>ping(?!.* -\w*[cw])|(tail|journalctl)(?=.* (-\w*[fF]|--follow)\b))"
+ENDLESS_COMMAND = re.compile(
+    _COMMAND_START
+    + r"(?P<program>ping(?!.* -\w*[cw])|(tail|journalctl)(?=.* (-\w*[fF]|--follow)\b))"
     r" [^|&\n]*$"
 )
 ONLY_CELLS = "Only cells are handed in, so the answer to an exercise must be in its cell."
@@ -57,33 +59,36 @@ NO_SHELL = """[`{0}` gets no input in a cell, so it does not see the lines after
  {1}]"""
 
 
-def wanted_terminal(output: str) -> bool:
-    """True if a program with this output could not go on without a terminal."""
-    return bool(COMPLAINT.search(output[-10_000:]) or WAITING.search(output[-20:]))
+def has_wanted_terminal(output: str) -> bool:
+    """Tell whether a program with this output could not go on without a terminal."""
+    return bool(COMPLAINT.search(output[-10_000:]) or WAITING_FOR_KEY.search(output[-20:]))
 
 
 def warn_if_endless(cell: str) -> None:
-    """Say before a cell runs that it will not end by itself."""
-    if found := ENDLESS.search(cell):
-        cure = "add `-c 3`" if found["program"] == "ping" else "use `-n 20` instead of `-f`"
-        print(f"[this `{found['program']}` never ends; press the stop button, and {cure}]")
+    """Warn before a cell runs if one of its commands will not end by itself."""
+    if match := ENDLESS_COMMAND.search(cell):
+        cure = "add `-c 3`" if match["program"] == "ping" else "use `-n 20` instead of `-f`"
+        print(f"[this `{match['program']}` never ends; press the stop button, and {cure}]")
 
 
-def advice(result: Result, cell: str) -> str:
-    """What to do if a program of this cell wanted a terminal or an answer; else empty."""
+def make_advice(result: Result, cell: str) -> str:
+    """Say what to do if a program of this cell wanted a terminal or an answer; else return ""."""
     cell = re.sub(r"([\\|]) *\n", r"\1 ", cell)  # such a line goes on in the next one
-    silent, elsewhere = SILENT.search(cell), f"{_elsewhere(result.where)}\n {ONLY_CELLS}"
+    silent, alternative = (
+        SILENT_COMMAND.search(cell),
+        f"{_explain_how_to_get_terminal(result.where)}\n {ONLY_CELLS}",
+    )
     if silent and silent["shell"]:
-        return NO_SHELL.format(silent["shell"], elsewhere)
-    if (silent and not silent["asks"]) or wanted_terminal(result.stdout):
-        return NO_TERMINAL.format(elsewhere)
+        return NO_SHELL.format(silent["shell"], alternative)
+    if (silent and not silent["asks"]) or has_wanted_terminal(result.stdout):
+        return NO_TERMINAL.format(alternative)
     if silent or (not result.ok and QUESTION.search(result.stdout[-2000:])):
-        return NO_ANSWER.format(elsewhere)
+        return NO_ANSWER.format(alternative)
     return ""
 
 
-def _elsewhere(where: str) -> str:
-    """The way to a terminal on that machine. A node on whose console we type may lack a network."""
+def _explain_how_to_get_terminal(where: str) -> str:
+    """Say how to get a terminal on the machine `where`, such as "host" or "pacemaker01 console"."""
     name, _, console = where.partition(" ")
     if name == "host":
         return "Or run the command in a terminal of JupyterLab."

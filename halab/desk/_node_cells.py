@@ -17,7 +17,7 @@ from halab.core.long_texts import append_with_limit
 from halab.core.timeouts import seconds
 from halab.course import questions
 from halab.desk import _long_cells
-from halab.desk._no_terminal import SCREEN, WAITING
+from halab.desk._no_terminal import EDITOR_SCREEN, WAITING_FOR_KEY
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -33,47 +33,57 @@ INSTALLERS = "-x 'apt|apt-get|dpkg'"
 WATCHER = f"""( {{ trap '' TERM; read; kill -0 $$ || exit; pkill -g 0 -x bash
 while pgrep -g 0 {INSTALLERS}; do sleep 0.5; done; kill 0; }} <&0 &> /dev/null & )"""
 #: Makes apt usable again. It takes files in `updates` as the sign that dpkg was interrupted.
-FINISH = f"""pgrep {INSTALLERS} > /dev/null && echo waiting for an earlier installation to end
+FINISH_INSTALLATION = f"""pgrep {INSTALLERS} > /dev/null && echo waiting for an earlier installation to end
 while pgrep {INSTALLERS} > /dev/null; do sleep 0.5; done
 [ -z "$(ls /var/lib/dpkg/updates)" ] || dpkg --configure --pending"""
 #: Prints a file that a download or an installation has changed in the last minutes.
-PROGRESS = "find /var/log/dpkg.log /var/cache/apt /var/lib/apt -mmin -%s -print -quit"
+FIND_PROGRESS = "find /var/log/dpkg.log /var/cache/apt /var/lib/apt -mmin -%s -print -quit"
 
 
 def run(lab: Lab, nodes: tuple[Node, ...], text: str, limit: float) -> dict[str, Result]:
-    """Run a script for `limit` seconds, and again as long if an installation has made progress."""
-    printed = {node.name: bytearray() for node in nodes}
-    ended, handle, shown = Event(), DisplayHandle(), ""
+    """Run a script on these nodes, and return each node's result.
+
+    It gets `limit` seconds, and as much again each time that an installation has made progress.
+    """
+    outputs = {node.name: bytearray() for node in nodes}
+    stop, handle, shown = Event(), DisplayHandle(), ""
     deadline = time.monotonic() + limit
     pool = ThreadPoolExecutor(1)
     try:
-        work = pool.submit(lab.each, lambda one: _run(one, text, printed[one.name], ended), nodes)
-        while not wait([work], 1).done:
+        future = pool.submit(
+            lab.each, lambda node: _run_on_node(node, text, outputs[node.name], stop), nodes
+        )
+        while not wait([future], 1).done:
             # Only for a person: the outputs of a batch run must not depend on its speed.
-            if questions.is_interactive() and (last := _last_lines(printed)) != shown:
-                (handle.update if shown else handle.display)({"text/plain": last}, raw=True)
-                shown = last
+            if questions.is_interactive() and (last_lines := _format_last_lines(outputs)) != shown:
+                (handle.update if shown else handle.display)({"text/plain": last_lines}, raw=True)
+                shown = last_lines
             if time.monotonic() > deadline:
                 deadline += limit
-                if not any(_installs(node, limit) for node in running(lab)):
-                    ended.set()
+                if not any(_is_installing(node, limit) for node in list_running(lab)):
+                    stop.set()
     finally:
-        ended.set()
+        stop.set()
         pool.shutdown(wait=False)
-    results = work.result()  # after an error or an interrupt, the last lines stay
+    results = future.result()  # after an error or an interrupt, the last lines stay
     if shown:
         handle.update({"text/plain": "", "text/html": ""}, raw=True)
     return results
 
 
-def running(lab: Lab) -> tuple[Node, ...]:
-    """The nodes that have power. A cell may install on each of them, over SSH."""
+def list_running(lab: Lab) -> tuple[Node, ...]:
+    """Return the nodes that have power."""
     return tuple(node for node in lab if node.state == "running")
 
 
-def _run(node: Node, text: str, printed: bytearray, ended: Event) -> Result:
-    """Run a script in a login shell, as `halab ssh` does: it finds programs in /usr/local/bin."""
-    script = _long_cells.encoded(f"{WATCHER}\nexec {_long_cells.bash(text)} < /dev/null 2>&1")
+def _run_on_node(node: Node, text: str, output: bytearray, stop: Event) -> Result:
+    """Run a script in a login shell, as `halab ssh` does, so it finds programs in /usr/local/bin.
+
+    The output is added to `output` as it arrives. The event `stop` ends the script early.
+    """
+    script = _long_cells.encode(
+        f"{WATCHER}\nexec {_long_cells.make_bash_command(text)} < /dev/null 2>&1"
+    )
     # The script goes through the input, because sshd's command line is too short for a long one.
     reader = f'LC_ALL=C read -r -N {len(script)} halab_script && eval "$halab_script"'
     with (
@@ -85,39 +95,41 @@ def _run(node: Node, text: str, printed: bytearray, ended: Event) -> Result:
         with suppress(OSError):  # the login shell has ended, and its exit status says more
             channel.sendall(script)
         last_output, key_wait = time.monotonic(), seconds(KEY_WAIT)
-        while not (finished := ssh.has_finished(channel)) and not ended.is_set():
+        while not (finished := ssh.has_finished(channel)) and not stop.is_set():
             select.select([channel], [], [], 0.2)
             if channel.recv_ready():
-                append_with_limit(printed, channel.recv(ssh.CHUNK_BYTES))
+                append_with_limit(output, channel.recv(ssh.CHUNK_BYTES))
                 last_output = time.monotonic()
-            still = time.monotonic() - last_output > key_wait
-            if still and WAITING.search(printed[-20:].decode(errors="replace")):
+            is_quiet = time.monotonic() - last_output > key_wait
+            if is_quiet and WAITING_FOR_KEY.search(output[-20:].decode(errors="replace")):
                 break
             if channel.recv_stderr_ready():  # the login shell's, not the cell's
                 channel.recv_stderr(ssh.CHUNK_BYTES)
         status = channel.recv_exit_status() if finished else TIMED_OUT
         if status == -1:  # paramiko's value for a channel that has closed without a status
             raise EOFError("connection lost")
-    return Result(node.name, text, status, printed.decode(errors="replace"), "")
+    return Result(node.name, text, status, output.decode(errors="replace"), "")
 
 
-def _installs(node: Node, limit: float) -> bool:
+def _is_installing(node: Node, limit: float) -> bool:
+    """Tell whether apt or dpkg has made progress on this node in the last `limit` seconds."""
     with suppress(HalabError):
-        return bool(node.run(PROGRESS, f"{limit / 60:.3f}").stdout)
+        return bool(node.run(FIND_PROGRESS, f"{limit / 60:.3f}").stdout)
     return False
 
 
-def _last_lines(printed: dict[str, bytearray]) -> str:
+def _format_last_lines(outputs: dict[str, bytearray]) -> str:
+    """Return the last few lines of each node's output so far."""
     lines = []
-    for name, output in printed.items():
-        last = SCREEN.sub("", output[-4000:].decode(errors="replace")).splitlines()[-6:]
-        if last and len(printed) > 1:
+    for name, output in outputs.items():
+        last = EDITOR_SCREEN.sub("", output[-4000:].decode(errors="replace")).splitlines()[-6:]
+        if last and len(outputs) > 1:
             lines.append(f"--- {name}")
         lines += last
     return "\n".join(lines)
 
 
-def on_shadow(name: str, text: str) -> str:
+def wrap_for_shadow_cib(name: str, text: str) -> str:
     """Return a script that runs the text on a shadow CIB.
 
     Pacemaker's sockets belong to the network namespace. So in a new one, neither a commit nor a pcs

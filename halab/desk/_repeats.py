@@ -1,4 +1,8 @@
-"""A tool refuses to do again what it has done. We leave its error as it is, and add a sentence."""
+"""Reassure a student whose cell fails only because it has run before.
+
+Many tools refuse to do again what they have done. Their error stays as it is, and gets our
+`REPEAT_ADVICE`.
+"""
 
 import re
 from collections.abc import Iterator
@@ -17,32 +21,35 @@ REFUSAL = re.compile(
     r"|Error performing operation: No such object|Could not access shadow instance"
     r"|another server might be running|target server must be shut down"
 )
-SENTENCE = "if you have run this cell before, that is the reason, and you can go on"
+REPEAT_ADVICE = "if you have run this cell before, that is the reason, and you can go on"
 #: The answers that have run in this kernel without failing.
-_ran: set[str] = set()
+_successful_answers: set[str] = set()
 
 
 @contextmanager
-def explained(output: str) -> Iterator[None]:
-    """Add our sentence to the block's error, if the cell's output ends with such a refusal."""
+def explain_refusal(output: str) -> Iterator[None]:
+    """Add the advice to the block's error, if the cell's output ends with such a refusal."""
     try:
         yield
     except CommandFailed as error:
         is_refusal = REFUSAL.search("\n".join(output[-MAX_CHARACTERS:].splitlines()[-5:]))
         if is_refusal and not saved_clusters.is_grading_lab(load().paths):  # a grading runs once
-            error.fix = error.fix or SENTENCE
+            error.fix = error.fix or REPEAT_ADVICE
         raise
 
 
 @contextmanager
-def of_answer(cell: str) -> Iterator[None]:
-    """Keep the sentence only for a real repeat. In a new answer, the reason is a wrong name."""
-    is_repeat = cell in _ran
-    _ran.add(cell)
+def explain_only_real_repeat(cell: str) -> Iterator[None]:
+    """Remove the advice from the block's error, unless this answer has succeeded before.
+
+    In a new answer, such a refusal means a wrong name.
+    """
+    is_repeat = cell in _successful_answers
+    _successful_answers.add(cell)
     try:
         yield
     except CommandFailed as error:
         if not is_repeat:
-            _ran.remove(cell)
-            error.fix = error.fix.replace(SENTENCE, "")
+            _successful_answers.remove(cell)
+            error.fix = error.fix.replace(REPEAT_ADVICE, "")
         raise

@@ -1,4 +1,4 @@
-"""A chapter's variables in a new kernel: some come back, and for the others we name their cell."""
+"""Restore a chapter's variables in a new kernel, or name the cell that makes a missing one."""
 
 import ast
 import re
@@ -16,7 +16,7 @@ from halab.desk import _directions
 from halab.drills.prediction import Prediction
 
 #: The experiment that a prediction was made for: the first one after it.
-made_for: WeakKeyDictionary[Prediction, str] = WeakKeyDictionary()
+experiment_of_prediction: WeakKeyDictionary[Prediction, str] = WeakKeyDictionary()
 
 
 class NotMeasured(UsageError, KeyError):
@@ -34,53 +34,56 @@ class Outages(dict[str, float]):
         raise error
 
 
-def keep(names: dict[str, Any], mark: Bookmark) -> None:
-    """Note the prediction and the outages in the bookmark."""
-    guess, outages = names.get("guess"), names.get("outages")
+def save(variables: dict[str, Any], bookmark: Bookmark) -> None:
+    """Copy the notebook's prediction and its outages into the bookmark."""
+    guess, outages = variables.get("guess"), variables.get("outages")
     if isinstance(guess, Prediction):
-        mark.guess = {
+        bookmark.guess = {
             question: answer if isinstance(answer, int | float) else str(answer)
             for question, answer in guess.said.items()
         }
-        mark.guess_for = made_for.get(guess, "")
+        bookmark.guess_for = experiment_of_prediction.get(guess, "")
     if isinstance(outages, Outages):
         for label, outage in outages.items():
             if isinstance(outage, int | float):  # a student's cell may have put anything there
-                mark.outages[str(label)] = outage
+                bookmark.outages[str(label)] = outage
 
 
-def restore(names: dict[str, Any], mark: Bookmark) -> None:
-    """Bring them back. The broker has the prediction already, and does not get it again."""
-    if not names.get("outages"):
-        names["outages"] = Outages(mark.outages)
-    if mark.guess and "guess" not in names:
-        names["guess"] = guess = Prediction(**mark.guess)
-        if mark.guess_for:
-            made_for[guess] = mark.guess_for
+def restore(variables: dict[str, Any], bookmark: Bookmark) -> None:
+    """Put the bookmark's prediction and outages back into the notebook's variables.
+
+    The broker has the prediction already, so it is not registered again.
+    """
+    if not variables.get("outages"):
+        variables["outages"] = Outages(bookmark.outages)
+    if bookmark.guess and "guess" not in variables:
+        variables["guess"] = guess = Prediction(**bookmark.guess)
+        if bookmark.guess_for:
+            experiment_of_prediction[guess] = bookmark.guess_for
 
 
-def origin(step: Step, error: BaseException | None) -> str:
+def explain_missing_variable(step: Step, error: BaseException | None) -> str:
     """If this step has failed for lack of a variable or a measurement, say which cell makes it."""
     name = error.name if isinstance(error, NameError) else None
     if isinstance(error, UsageError) and (unfilled := re.match(r"\{(\w+)", error.expected)):
         name = unfilled[1]  # as in `%%node {old.name}`
-    for one in reversed(outlines.read_steps(step.chapter)[: step.number]):
+    for earlier in reversed(outlines.read_steps(step.chapter)[: step.number]):
         if isinstance(error, NotMeasured):
-            if re.match(rf"""%%.*--watch[ =]["']?{re.escape(error.label)}["'\s]""", one.source):
-                return _directions.origin("That measurement", one)
-        elif name in made_by(one.source):
-            return _directions.origin(f"`{name}`", one)
+            if re.match(rf"""%%.*--watch[ =]["']?{re.escape(error.label)}["'\s]""", earlier.source):
+                return _directions.describe_origin("That measurement", earlier)
+        elif name in find_defined_names(earlier.source):
+            return _directions.describe_origin(f"`{name}`", earlier)
     return ""
 
 
-def made_by(source: str) -> set[str]:
-    """The names that a cell makes: variables, functions, imports."""
-    found = {"probe"} if re.match(r"%%.*--watch", source) else set()
+def find_defined_names(source: str) -> set[str]:
+    """Return the names that a cell defines: variables, functions and imports."""
+    names = {"probe"} if re.match(r"%%.*--watch", source) else set()
     with suppress(SyntaxError, ValueError):
         for node in ast.walk(ast.parse(TransformerManager().transform_cell(source))):
             match node:
                 case ast.Name(id=name, ctx=ast.Store()) | ast.FunctionDef(name=name):
-                    found.add(name)
-                case ast.alias(name=name, asname=other):
-                    found.add(other or name.partition(".")[0])
-    return found
+                    names.add(name)
+                case ast.alias(name=name, asname=alias):
+                    names.add(alias or name.partition(".")[0])
+    return names

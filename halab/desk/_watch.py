@@ -9,7 +9,7 @@ from IPython.display import display
 
 from halab.core.template import render
 from halab.course import exercises
-from halab.desk._variables import Outages, made_for
+from halab.desk._variables import Outages, experiment_of_prediction
 from halab.drills.history import History
 from halab.drills.lab_lock import lock_lab
 from halab.drills.prediction import Prediction
@@ -24,7 +24,7 @@ lazy from halab.desk import figures
 
 @dataclass(frozen=True)
 class Summary:
-    """The text of a watch's output."""
+    """What an experiment prints: the outage, the predictions beside the results, and the goal."""
 
     headline: str
     rows: list[Row]
@@ -48,70 +48,81 @@ class Summary:
 
 
 def is_skipped(lab: Lab, label: str) -> bool:
-    """Whether the cell of this label must not run now. If so, it says why."""
-    one = run_experiment.choose_experiment(exercises.this_kernel.chapter, label)
-    reason = one.skip(lab) if one.skip else ""
+    """Tell whether the experiment with this label must not run now. If so, print why."""
+    experiment = run_experiment.choose_experiment(exercises.this_kernel.chapter, label)
+    reason = experiment.skip(lab) if experiment.skip else ""
     if reason:
         print(f"halab leaves this cell out, because {reason}.")
     return bool(reason)
 
 
 @contextmanager
-def watched(lab: Lab, label: str, names: dict[str, Any], **client: str) -> Iterator[Watch]:
-    """Run the block as the experiment of this label. `names` are the notebook's variables.
+def watch_experiment(
+    lab: Lab, label: str, variables: dict[str, Any], **client: str
+) -> Iterator[Watch]:
+    """Run the block as the experiment with this label, and then show what happened.
 
-    It reads the prediction `guess` there, and sets `probe`, and `outages[label]` in seconds.
+    From the notebook's `variables`, this reads the prediction `guess`. It sets `probe` there, and
+    `outages[label]` in seconds.
     """
     chapter = exercises.this_kernel.chapter
-    one = run_experiment.choose_experiment(chapter, label, **client)
-    watch = Watch(lab, guess=_guess(names, label, one), names=names)
+    experiment = run_experiment.choose_experiment(chapter, label, **client)
+    watch = Watch(lab, guess=_find_prediction(variables, label, experiment), names=variables)
     with (
         lock_lab(lab, "a notebook's experiment"),
-        run_experiment.run_as_experiment(watch, chapter, label, one),
+        run_experiment.run_as_experiment(watch, chapter, label, experiment),
     ):
         yield watch
     if watch.probe:
-        names.setdefault("outages", Outages())[label] = watch.history.longest
-    _show(watch, one, label)
+        variables.setdefault("outages", Outages())[label] = watch.history.longest
+    _show(watch, experiment, label)
 
 
-def _guess(names: dict[str, Any], label: str, one: Experiment) -> Prediction | None:
-    guess = names.get("guess")
-    if not isinstance(guess, Prediction) or not one.facts:
+def _find_prediction(
+    variables: dict[str, Any], label: str, experiment: Experiment
+) -> Prediction | None:
+    guess = variables.get("guess")
+    if not isinstance(guess, Prediction) or not experiment.facts:
         return None
-    is_for_this_experiment = made_for.setdefault(guess, label) == label
-    return guess if is_for_this_experiment or one.continues else None
+    is_for_this_experiment = experiment_of_prediction.setdefault(guess, label) == label
+    return guess if is_for_this_experiment or experiment.continues else None
 
 
-def _failover(history: History) -> tuple[str | None, str | None, float]:
-    """Who answered the client before and after, and the seconds between."""
-    before = [one.node for one in history.samples if one.node and one.sent <= history.fault_at]
+def _summarize_failover(history: History) -> tuple[str | None, str | None, float]:
+    """Return the node that answered before the fault, the one at the end, and the outage (s)."""
+    before = [
+        sample.node for sample in history.samples if sample.node and sample.sent <= history.fault_at
+    ]
     after = history.samples[-1].node if history.samples else None
     return before[-1] if before else None, after, history.longest
 
 
-def _as_metadata(
+def _make_output_metadata(
     label: str, before: str | None, after: str | None, outage: float, split_brain: bool = False
 ) -> object:
-    """What the client saw, for programs. `split_brain`: two nodes held the address at once."""
-    seen = {"label": label, "before": before, "after": after, "outage": outage}
+    """Return what the client saw as output metadata. `split_brain`: two nodes held the address."""
+    facts = {"label": label, "before": before, "after": after, "outage": outage}
     if split_brain:
-        seen["split_brain"] = True
-    return {"halab": {"watch": seen}}
+        facts["split_brain"] = True
+    return {"halab": {"watch": facts}}
 
 
-def _show(watch: Watch, one: Experiment, label: str) -> None:
+def _show(watch: Watch, experiment: Experiment, label: str) -> None:
+    """Display the summary of an experiment, and its pictures."""
     if watch.probe or watch.rows or watch.goal:
         summary = Summary(
             describe_outage(watch.history) if watch.probe else "", watch.rows, watch.goal
         )
-        seen = _failover(watch.history) if watch.probe else watch.failover
+        failover = _summarize_failover(watch.history) if watch.probe else watch.failover
         split_brain = bool(watch.probe and watch.history.watched and watch.history.doubles)
-        display(summary, metadata=_as_metadata(label, *seen, split_brain) if seen else None)
-    draws = watch.probe and one.draws
-    if not (draws or one.picture) or saved_clusters.is_grading_lab(watch.lab.settings.paths):
+        display(
+            summary,
+            metadata=_make_output_metadata(label, *failover, split_brain) if failover else None,
+        )
+    draws = watch.probe and experiment.draws
+    if not (draws or experiment.picture) or saved_clusters.is_grading_lab(watch.lab.settings.paths):
         return  # a grade needs no picture
     if draws:
         display(figures.timeline(watch.explain_history()))
-    if one.picture:
-        display(one.picture(watch))
+    if experiment.picture:
+        display(experiment.picture(watch))

@@ -1,4 +1,4 @@
-"""The log of a batch run has a cell's error, but not the cell. So the error quotes its end."""
+"""Quote the end of a failed cell in its error, because a batch run's log does not show the cell."""
 
 import re
 from collections.abc import Iterator
@@ -8,29 +8,30 @@ from halab.core.errors import HalabError
 from halab.course import questions
 
 #: How many lines a quotation has at most, and how many characters each of them.
-LINES = 5
-COLUMNS = 200
+MAX_LINES = 5
+MAX_COLUMNS = 200
 #: Finds such a quotation in an error's message.
-QUOTED = re.compile(r"\n  (the cell|its output) ends with:(\n    .*)+")
+QUOTATION = re.compile(r"\n  (the cell|its output) ends with:(\n    .*)+")
 
 
 @contextmanager
-def added(cell: str, output: str) -> Iterator[None]:
+def quote_in_errors(cell: str, output: str) -> Iterator[None]:
     """In a batch run, add the last lines of a cell and of its output to the error of the block."""
     try:
         yield
     except HalabError as error:
         if not questions.is_interactive():
-            error.expected += _quoted("the cell", cell) + _quoted("its output", output)
+            error.expected += _quote_end("the cell", cell) + _quote_end("its output", output)
         raise
 
 
-def removed(message: str) -> str:
-    """The message without these lines, for a place that shows the cell anyway."""
-    return QUOTED.sub("", message)
+def remove_quotes(message: str) -> str:
+    """Return a message without these quotations, for a place that shows the cell anyway."""
+    return QUOTATION.sub("", message)
 
 
-def _quoted(what: str, text: str) -> str:
-    lines = [line for line in text.splitlines() if line.strip()][-LINES:]
-    shown = [line if len(line) <= COLUMNS else f"{line[:COLUMNS]}…" for line in lines]
-    return "\n    ".join([f"\n  {what} ends with:", *shown]) if shown else ""
+def _quote_end(subject: str, text: str) -> str:
+    """Return the last lines of a text, below the heading "`subject` ends with:"."""
+    lines = [line for line in text.splitlines() if line.strip()][-MAX_LINES:]
+    shown = [line if len(line) <= MAX_COLUMNS else f"{line[:MAX_COLUMNS]}…" for line in lines]
+    return "\n    ".join([f"\n  {subject} ends with:", *shown]) if shown else ""

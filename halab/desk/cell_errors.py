@@ -1,7 +1,8 @@
-"""Sentences in place of Python's tracebacks, for the slips of a student.
+"""Show a sentence in place of Python's traceback when a student makes a common mistake.
 
-They are an interrupted cell, a wrong or missing name, a wrong argument, a line that Python cannot
-read, and a wait in vain. Only the display changes: a front end still gets the type of the error.
+That covers an interrupted cell, a wrong or missing name, a wrong argument, a line that Python
+cannot read, and a wait that timed out. Only the display changes: a front end still gets the type of
+the error.
 """
 
 import builtins
@@ -28,18 +29,25 @@ from halab.desk import _directions, _guide, _repeats, _variables
 lazy from halab.course import checking, exercises, notebook_file
 
 INTERRUPTED = "The cell was interrupted, by you or by its deadline. You can run it again."
-FORGOTTEN = "The name {name} does not exist yet, because this kernel has not run its cell."
+NOT_DEFINED_YET = "The name {name} does not exist yet, because this kernel has not run its cell."
 _NOT_CONNECTED = (
     "This notebook is not connected to your lab yet. Run the first two code cells at its top, "
     "which may be folded, and then this cell again."
 )
 #: The errors that an earlier answer can cause.
-EFFECTS = (DeadlinePassed, Unreachable, CommandFailed)
-SLIPS = (KeyboardInterrupt, NameError, AttributeError, TypeError, SyntaxError)
+ERRORS_FROM_ANSWERS = (DeadlinePassed, Unreachable, CommandFailed)
+EXPLAINED_ERRORS = (KeyboardInterrupt, NameError, AttributeError, TypeError, SyntaxError)
 #: Words of other languages -> how Python writes them.
-SPELLED = {"true": True, "yes": True, "false": False, "no": False, "null": None, "none": None}
+PYTHON_SPELLINGS = {
+    "true": True,
+    "yes": True,
+    "false": False,
+    "no": False,
+    "null": None,
+    "none": None,
+}
 #: Characters of web pages and word processors that Python does not read -> what to type instead.
-PASTED = {
+PASTED_CHARACTERS = {
     "\u2018": "'",
     "\u2019": "'",
     "\u201c": '"',
@@ -48,27 +56,31 @@ PASTED = {
     "\u202f": "an ordinary space",
 }
 #: How the messages of the errors begin that these characters cause.
-UNREADABLE = ("invalid character", "invalid non-printable character", "unterminated")
+PASTE_ERROR_STARTS = ("invalid character", "invalid non-printable character", "unterminated")
 #: How the commands begin that the chapters use.
-SHELL = re.compile(r"\s*(crm\w*|pcs|corosync[\w-]*|systemctl|ip|nft|ssh|scp|virsh|apt-get) +[\w-]")
+SHELL_COMMAND = re.compile(
+    r"\s*(crm\w*|pcs|corosync[\w-]*|systemctl|ip|nft|ssh|scp|virsh|apt-get) +[\w-]"
+)
 
 
-def explain(shell: Any) -> None:
+def install(shell: Any) -> None:
     """Let an IPython shell show one line for these errors, not a traceback."""
-    if _name_pasted in shell.events.callbacks["post_run_cell"]:  # the kernel has installed them
+    if (
+        _explain_pasted_character in shell.events.callbacks["post_run_cell"]
+    ):  # the kernel has installed them
         return
-    shell.set_custom_exc(SLIPS, _show)
-    shell._showtraceback = partial(_show_a_no_calmly, shell._showtraceback)
+    shell.set_custom_exc(EXPLAINED_ERRORS, _show_exception)
+    shell._showtraceback = partial(_show_error_or_refusal, shell._showtraceback)
     shell.show_usage_error = partial(_show_wrong_magic, shell)
-    shell.events.register("post_run_cell", _name_pasted)
-    shell.events.register("post_run_cell", _name_shell_command)
-    shell.events.register("post_run_cell", partial(_name_cause, shell))
+    shell.events.register("post_run_cell", _explain_pasted_character)
+    shell.events.register("post_run_cell", _explain_shell_command)
+    shell.events.register("post_run_cell", partial(_show_cause, shell))
 
 
-def _show_a_no_calmly(
+def _show_error_or_refusal(
     show_error: Callable[..., None], kind: type, error: BaseException, lines: list[str]
 ) -> None:
-    """Print a person's no as ordinary text, and pass any other error on."""
+    """Print a person's "no" as ordinary text, and pass any other error on to `show_error`."""
     if isinstance(error, asking.Declined) and questions.is_interactive():
         print(reword_as_sentence(str(error)))
     else:
@@ -76,51 +88,55 @@ def _show_a_no_calmly(
 
 
 def _show_wrong_magic(shell: Any, error: Exception) -> None:
-    """Show a real error. IPython would only print a line, which papermill and nbval overlook."""
-    if below := re.match(r"Line magic function `(%%\w+)` not found", str(error)):
-        error = type(error)(f"{below[1]} must be the cell's first line, so move comments below it")
+    """Show a magic's wrong use as an error. IPython only prints it, which batch runs overlook."""
+    if misplaced := re.match(r"Line magic function `(%%\w+)` not found", str(error)):
+        error = type(error)(
+            f"{misplaced[1]} must be the cell's first line, so move comments below it"
+        )
     shell._showtraceback(type(error), error, [reword_as_sentence(str(error))])
 
 
-def _name_shell_command(result: ExecutionResult) -> None:
-    """Say how a shell command gets to a node. IPython has shown the SyntaxError."""
+def _explain_shell_command(result: ExecutionResult) -> None:
+    """After a SyntaxError in a shell command, say which magic the cell lacks."""
     error = result.error_before_exec
-    if isinstance(error, SyntaxError) and SHELL.match(error.text or ""):
+    if isinstance(error, SyntaxError) and SHELL_COMMAND.match(error.text or ""):
         print("This cell is Python. A cell with shell commands begins with the line `%%node NAME`.")
         print("For commands on the lab host, that line is `%%host`.")
 
 
-def _name_cause(shell: Any, result: ExecutionResult) -> None:
-    """After a wait in vain, or a failure of one of our cells, let the checks say what is wrong."""
+def _show_cause(shell: Any, result: ExecutionResult) -> None:
+    """After a timeout, or a failure of a given cell, run the checks to show what is wrong."""
     error = result.error_in_exec
-    if not isinstance(error, EFFECTS) or not questions.is_interactive():
+    if not isinstance(error, ERRORS_FROM_ANSWERS) or not questions.is_interactive():
         return
-    if error.fix == _repeats.SENTENCE:  # no answer is to blame for a repeat
+    if error.fix == _repeats.REPEAT_ADVICE:  # no answer is to blame for a repeat
         return
     if _guide.is_outdated(shell):
         print(_directions.OUTDATED)
         return
-    cell, last = questions.get_running_cell_id(), None
+    cell_id, last_exercise = questions.get_running_cell_id(), None
     if isinstance(error, DeadlinePassed):
-        last = shell.magics_manager.registry["LabMagics"].last_exercise
-    elif any(cell == one.cell for one in exercises.read_all().values()):
+        last_exercise = shell.magics_manager.registry["LabMagics"].last_exercise
+    elif any(cell_id == exercise.cell for exercise in exercises.read_all().values()):
         return  # the answer's own error says more
     with suppress(HalabError):  # the cell's own error stands
-        checking.show_cause_of_failure(cell, last)
+        checking.show_cause_of_failure(cell_id, last_exercise)
 
 
-def _name_pasted(result: ExecutionResult) -> None:
-    """Say what to type instead of a pasted character. IPython has shown the SyntaxError."""
+def _explain_pasted_character(result: ExecutionResult) -> None:
+    """After a SyntaxError from a pasted character, say what to type instead."""
     error = result.error_before_exec
-    if not isinstance(error, SyntaxError) or not str(error.msg).startswith(UNREADABLE):
+    if not isinstance(error, SyntaxError) or not str(error.msg).startswith(PASTE_ERROR_STARTS):
         return
-    found = next((character for character in error.text or "" if character in PASTED), None)
-    if found:
-        name = "a no-break space" if found.isspace() else f"the typographic quote {found}"
-        print(f"The line has {name}; type {PASTED[found]} instead.")
+    pasted = next(
+        (character for character in error.text or "" if character in PASTED_CHARACTERS), None
+    )
+    if pasted:
+        name = "a no-break space" if pasted.isspace() else f"the typographic quote {pasted}"
+        print(f"The line has {name}; type {PASTED_CHARACTERS[pasted]} instead.")
 
 
-def _show(
+def _show_exception(
     shell: Any,
     kind: type[BaseException],
     error: BaseException,
@@ -128,8 +144,8 @@ def _show(
     tb_offset: int | None = None,
 ) -> list[str]:
     """Show an error (InteractiveShell.set_custom_exc)."""
-    if said := _slip(shell.user_ns, error):
-        lines = [said]
+    if explanation := _explain_mistake(shell.user_ns, error):
+        lines = [explanation]
     else:
         lines = shell.InteractiveTB.structured_traceback(kind, error, trace, tb_offset=tb_offset)
     # Every front end shows errors in its own way, and this method of the shell knows how.
@@ -137,8 +153,8 @@ def _show(
     return lines
 
 
-def _slip(names: dict[str, Any], error: BaseException) -> str:
-    """What to say about an error in the cell's own code; empty if a traceback tells more."""
+def _explain_mistake(variables: dict[str, Any], error: BaseException) -> str:
+    """Explain an error in the cell's own code; return "" if a traceback tells more."""
     if isinstance(error, KeyboardInterrupt):
         return INTERRUPTED
     if isinstance(error, SyntaxError):
@@ -148,18 +164,18 @@ def _slip(names: dict[str, Any], error: BaseException) -> str:
     line = ""  # the line of the student's own code that ran last
     is_raised_in_cell = False
     for summary, (frame, _) in zip(frames, traceback.walk_tb(error.__traceback__), strict=False):
-        is_raised_in_cell = frame.f_globals is names
+        is_raised_in_cell = frame.f_globals is variables
         if is_raised_in_cell:
             line = summary.line or ""
     if isinstance(error, NameError) and error.name and is_raised_in_cell:
         name = error.name
-        if name.lower() in SPELLED:
-            return f"Python writes {SPELLED[name.lower()]}, not {name}.\n    {line}"
+        if name.lower() in PYTHON_SPELLINGS:
+            return f"Python writes {PYTHON_SPELLINGS[name.lower()]}, not {name}.\n    {line}"
         if name in ("halab", "lab", "tools"):
             return _NOT_CONNECTED
-        if name in _names():
-            return FORGOTTEN.format(name=name)
-        name = add_closest_match(name, [*names, *dir(builtins)])
+        if name in _collect_course_names():
+            return NOT_DEFINED_YET.format(name=name)
+        name = add_closest_match(name, [*variables, *dir(builtins)])
         return f"Python does not know the name {name}. A text needs quotes.\n    {line}"
     if isinstance(error, AttributeError) and error.name and f".{error.name}" in line:
         name = add_closest_match(error.name, dir(error.obj))
@@ -173,9 +189,9 @@ def _slip(names: dict[str, Any], error: BaseException) -> str:
 
 
 @cache
-def _names() -> set[str]:
-    """The names that the cells of the chapters make, or import."""
-    found = set()
+def _collect_course_names() -> set[str]:
+    """Return the names that the cells of the chapters define or import."""
+    names = set()
     for chapter in chapters.names():
         try:
             notebook = notebook_file.load_cached(chapters.path(chapter))
@@ -183,5 +199,5 @@ def _names() -> set[str]:
             continue
         for cell in notebook.cells:
             if cell.get("cell_type") == "code":
-                found |= _variables.made_by(cell.source)
-    return found
+                names |= _variables.find_defined_names(cell.source)
+    return names

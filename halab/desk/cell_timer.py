@@ -15,11 +15,11 @@ lazy from IPython.display import HTML, display
 from halab.course import asking
 
 #: `halab lab` sets this variable for its kernels.
-DESK = "HALAB_DESK"
+JUPYTERLAB_VARIABLE = "HALAB_DESK"
 #: Seconds after which the line appears.
-SILENCE = 3.0
+DELAY = 3.0
 #: Seconds between two changes of the line.
-EVERY = 1.0
+INTERVAL = 1.0
 
 
 class CellTimer:
@@ -48,33 +48,36 @@ class CellTimer:
             self._thread = None
 
     def _count(self, ended: Event) -> None:
+        """Update the line until `ended` is set. A question to the student restarts the clock."""
         start = time.monotonic()
-        if ended.wait(SILENCE):
+        if ended.wait(DELAY):
             return
-        change = self._show(
-            "" if asking.question_is_open.is_set() else f"running for {SILENCE:.0f} s …"
+        update_line = self._show(
+            "" if asking.question_is_open.is_set() else f"running for {DELAY:.0f} s …"
         )
-        while not ended.wait(EVERY):
+        while not ended.wait(INTERVAL):
             if asking.question_is_open.is_set():
                 start = time.monotonic()
-                change("")
+                update_line("")
             else:
-                change(f"running for {time.monotonic() - start:.0f} s …")
-        change("")
+                update_line(f"running for {time.monotonic() - start:.0f} s …")
+        update_line("")
 
 
-def _person_looks() -> bool:
-    return DESK in os.environ and "HALAB_REPORT" not in os.environ
+def is_watched_by_person() -> bool:
+    """Tell whether this kernel belongs to the JupyterLab of `halab lab`, and to no batch run."""
+    return JUPYTERLAB_VARIABLE in os.environ and "HALAB_REPORT" not in os.environ
 
 
-def watch(shell: Any) -> None:
+def install(shell: Any) -> None:
     """Time the cells of an IPython shell when a person looks at it."""
-    if _person_looks():
-        timer = CellTimer(_line)
+    if is_watched_by_person():
+        timer = CellTimer(_open_line)
         shell.events.register("pre_run_cell", timer.begin)
         shell.events.register("post_run_cell", timer.end)
 
 
-def _line(text: str) -> Callable[[str], object]:
+def _open_line(text: str) -> Callable[[str], object]:
+    """Display a line under the cell, and return a function that changes its text."""
     handle = display(HTML(text), display_id=True)
     return lambda text: handle.update(HTML(text)) if handle else None

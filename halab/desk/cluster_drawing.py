@@ -11,19 +11,19 @@ from matplotlib.patches import FancyBboxPatch
 
 from halab.access.addresses import Sight
 from halab.desk.colours import ADDRESS, BAD, GOOD, INK, OFF, PALE, RESOURCE, SHEET, TEXT
-from halab.desk.picture import PIXELS_PER_INCH, Picture, text_width
+from halab.desk.picture import PIXELS_PER_INCH, Picture, measure_text
 lazy from halab.cluster.pacemaker import Status
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
 # All lengths are in pixels.
 #: The least width of a node, with its margins.
-LEAST = 112
+MIN_NODE_WIDTH = 112
 MARGIN = 4
-LINE = 18
-LABEL = 24
+LINE_HEIGHT = 18
+LABEL_HEIGHT = 24
 #: The room below a row of nodes, for the bridge and its name.
-BELOW = 46
+BRIDGE_HEIGHT = 46
 #: Each state of a node -> its colour, and the words for it in a sentence.
 STATES = {
     "online": (GOOD, "online"),
@@ -51,28 +51,30 @@ class Box:
     further: tuple[str, ...] = ()
 
 
-def cluster(lab: Lab, seen: Status | None) -> Picture:
-    """Draw the nodes of a lab with the cluster's status. `seen` is None if no node answers."""
+def draw_cluster(lab: Lab, status: Status | None) -> Picture:
+    """Draw a lab's nodes with the cluster's `status`, which is None if no node answers."""
     holders = lab.holders()
-    boxes = [_box(node, seen, holders[node.name]) for node in lab]
+    boxes = [_make_box(node, status, holders[node.name]) for node in lab]
     virtual_ip = str(lab.virtual_ip)
     bridge = f"{lab.settings.bridge}  {lab.settings.subnet}"
-    stopped = [f"{name}: {text}" for name, text in seen.stopped_ones().items()] if seen else []
+    stopped = [f"{name}: {text}" for name, text in status.stopped_ones().items()] if status else []
     sentence = " ".join([describe(boxes, virtual_ip), *(f"{text}." for text in stopped)])
     return Picture(sentence, partial(_draw, boxes, virtual_ip, bridge, stopped))
 
 
-def _box(node: Node, seen: Status | None, sight: Sight) -> Box:
-    """What is known about a node. If it is off, what the cluster says about it is left out."""
+def _make_box(node: Node, status: Status | None, sight: Sight) -> Box:
+    """Collect what the picture shows of a node. For one that is off, the status is ignored."""
     state, dc, resources = "off", False, []
     if node.state == "running":
         state = "no cluster"
-        if seen and node.name in seen.online:
-            state, dc = "online", seen.dc == node.name
-            if node.name not in seen.ready:
-                state = "standby" if node.name in seen.standby else "maintenance"
-            here = [name for name, nodes in seen.resources.items() if node.name in nodes]
-            resources = [seen.label_of(name, node.name) for name in here]
+        if status and node.name in status.online:
+            state, dc = "online", status.dc == node.name
+            if node.name not in status.ready:
+                state = "standby" if node.name in status.standby else "maintenance"
+            local_resources = [
+                name for name, nodes in status.resources.items() if node.name in nodes
+            ]
+            resources = [status.label_of(name, node.name) for name in local_resources]
     further = node.lab.further_addresses(node)
     return Box(node.name, str(node.address), state, dc, tuple(resources), sight, further)
 
@@ -103,32 +105,36 @@ def describe(boxes: list[Box], virtual_ip: str) -> str:
 def _draw(boxes: list[Box], virtual_ip: str, bridge: str, stopped: list[str], width: int) -> Figure:
     """Draw the nodes `width` pixels wide, in as many rows as they need, each on the bridge.
 
-    What is `stopped` stands below them.
+    The lines about `stopped` resources stand below them.
     """
-    rows = ceil(len(boxes) / (width // LEAST))
+    rows = ceil(len(boxes) / (width // MIN_NODE_WIDTH))
     columns = ceil(len(boxes) / rows)
-    room = width / columns - 2 * MARGIN
-    labels = [_labels(box, boxes, virtual_ip, room) for box in boxes]
-    label_heights = [sum(_height(text) for text, _ in node_labels) for node_labels in labels]
-    inside = 3 * LINE + max(label_heights) + 2 * MARGIN  # three lines: name, address and state
-    step = inside + BELOW
-    height = rows * step + LABEL * len(stopped) + MARGIN
+    box_width = width / columns - 2 * MARGIN
+    labels = [_list_labels(box, boxes, virtual_ip, box_width) for box in boxes]
+    label_heights = [sum(_measure_label(text) for text, _ in node_labels) for node_labels in labels]
+    box_height = (
+        3 * LINE_HEIGHT + max(label_heights) + 2 * MARGIN
+    )  # three lines: name, address and state
+    row_height = box_height + BRIDGE_HEIGHT
+    height = rows * row_height + LABEL_HEIGHT * len(stopped) + MARGIN
     figure = Figure(figsize=(width / PIXELS_PER_INCH, height / PIXELS_PER_INCH))
     axes = figure.add_axes((0, 0, 1, 1), xlim=(0, width), ylim=(height, 0))
     axes.axis("off")
-    for k, box in enumerate(boxes):
-        row, column = divmod(k, columns)
-        left, top = column * width / columns + MARGIN, row * step + MARGIN
-        _node(axes, box, labels[k], (left, top, room, inside))
+    for index, box in enumerate(boxes):
+        row, column = divmod(index, columns)
+        left, top = column * width / columns + MARGIN, row * row_height + MARGIN
+        _draw_node(axes, box, labels[index], (left, top, box_width, box_height))
     for row in range(rows):
-        y = row * step + inside + 20
+        y = row * row_height + box_height + 20
         axes.plot([MARGIN, width - MARGIN], [y, y], color=INK, lw=3, solid_capstyle="round")
-    axes.text(width / 2, rows * step - 8, bridge, ha="center", va="center_baseline")
-    _pills(axes, [(text, BAD) for text in stopped], width / 2, rows * step + MARGIN, width)
+    axes.text(width / 2, rows * row_height - 8, bridge, ha="center", va="center_baseline")
+    _draw_labels(
+        axes, [(text, BAD) for text in stopped], width / 2, rows * row_height + MARGIN, width
+    )
     return figure
 
 
-def _node(
+def _draw_node(
     axes: Axes,
     box: Box,
     labels: list[tuple[str, str]],
@@ -152,55 +158,62 @@ def _node(
         (box.address, {"color": ink}),
         (state, {"color": edge}),
     ]
-    y = top + MARGIN + LINE / 2
-    for text, look in lines:
-        fitting = shortened(text, width - 8, look.get("weight", "normal"))
-        axes.text(centre, y, fitting, ha="center", va="center_baseline", **look)
-        y += LINE
-    _pills(axes, labels, centre, y - LINE / 2, width)
+    y = top + MARGIN + LINE_HEIGHT / 2
+    for text, text_style in lines:
+        fitting = shorten_to_width(text, width - 8, text_style.get("weight", "normal"))
+        axes.text(centre, y, fitting, ha="center", va="center_baseline", **text_style)
+        y += LINE_HEIGHT
+    _draw_labels(axes, labels, centre, y - LINE_HEIGHT / 2, width)
 
 
-def _pills(axes: Axes, labels: list[tuple[str, str]], x: float, top: float, width: float) -> None:
-    """Draw labels below each other. One without a colour gets a resource's outline."""
+def _draw_labels(
+    axes: Axes, labels: list[tuple[str, str]], x: float, top: float, width: float
+) -> None:
+    """Draw (text, colour) labels below each other. A label in SHEET gets a resource's outline."""
     for text, fill in labels:
         edge, ink = (RESOURCE, RESOURCE) if fill == SHEET else (fill, TEXT)
         pill = {"boxstyle": "round,pad=0.25", "fc": fill, "ec": edge, "lw": 1}
-        fitting = "\n".join(shortened(line, width - 14) for line in text.split("\n"))
-        y = top + _height(text) / 2
+        fitting = "\n".join(shorten_to_width(line, width - 14) for line in text.split("\n"))
+        y = top + _measure_label(text) / 2
         axes.text(x, y, fitting, ha="center", va="center", color=ink, bbox=pill)
-        top += _height(text)
+        top += _measure_label(text)
 
 
-def _height(label: str) -> int:
-    return LABEL + 14 * label.count("\n")
+def _measure_label(label: str) -> int:
+    """Return the height of a label in pixels."""
+    return LABEL_HEIGHT + 14 * label.count("\n")
 
 
-def _labels(box: Box, boxes: list[Box], virtual_ip: str, width: float) -> list[tuple[str, str]]:
-    """(text, colour) of what runs on a node, and of its addresses; red if another has one, too."""
+def _list_labels(
+    box: Box, boxes: list[Box], virtual_ip: str, width: float
+) -> list[tuple[str, str]]:
+    """Return (text, colour) for a node's resources and addresses. A shared address is red."""
 
-    def fitting(text: str, other: str) -> str:
-        return text if text_width(text) < width - 14 else other
+    def choose_fitting(text: str, fallback: str) -> str:
+        return text if measure_text(text) < width - 14 else fallback
 
     labels = []
     for name in box.resources:
         fill = SHEET if name.endswith("(unpromoted)") else RESOURCE
-        labels.append((fitting(name, name.replace(" (", "\n(")), fill))
+        labels.append((choose_fitting(name, name.replace(" (", "\n(")), fill))
     if box.sight is Sight.HELD:
-        twice = sum(one.sight is Sight.HELD for one in boxes) > 1
-        labels.append((fitting(f"holds {virtual_ip}", "virtual IP"), BAD if twice else ADDRESS))
+        is_shared = sum(other_box.sight is Sight.HELD for other_box in boxes) > 1
+        labels.append(
+            (choose_fitting(f"holds {virtual_ip}", "virtual IP"), BAD if is_shared else ADDRESS)
+        )
     elif box.sight is Sight.UNKNOWN:
         labels.append(("IP unknown", OFF))
     for address in box.further:
-        twice = sum(address in one.further for one in boxes) > 1
-        end = "…" + address.split(".", 2)[-1]  # the beginning is the same for all
-        labels.append((fitting(address, end), BAD if twice else ADDRESS))
+        is_shared = sum(address in other_box.further for other_box in boxes) > 1
+        short_address = "…" + address.split(".", 2)[-1]  # the beginning is the same for all
+        labels.append((choose_fitting(address, short_address), BAD if is_shared else ADDRESS))
     return labels
 
 
-def shortened(text: str, width: float, weight: str = "normal") -> str:
-    """The text, or as much of it as fits into this width in pixels, with `…` at its end."""
-    if text_width(text, weight) <= width:
+def shorten_to_width(text: str, width: float, weight: str = "normal") -> str:
+    """Return as much of the text as fits into this width in pixels, with `…` if it is cut."""
+    if measure_text(text, weight) <= width:
         return text
-    while text and text_width(text + "…", weight) > width:
+    while text and measure_text(text + "…", weight) > width:
         text = text[:-1]
     return text + "…"

@@ -21,13 +21,15 @@ def load(shell: Any) -> None:
     for name in ("lab_name", "engine", "nodes"):  # their cell is folded, and easy to overlook
         shell.user_ns.setdefault(name, None)
     shell.user_ns.setdefault("outages", _variables.Outages())
-    _guide.watch(shell)
-    narration.watch(shell)
-    cell_timer.watch(shell)
-    cell_errors.explain(shell)
-    reset_notice.watch(shell)
+    _guide.install(shell)
+    narration.install(shell)
+    cell_timer.install(shell)
+    cell_errors.install(shell)
+    reset_notice.install(shell)
     shell.events.register("pre_run_cell", hand_in_note.record_cell_run)
     # A chapter's first cell may run again. IPython would then advise to reload the extension.
-    plain = shell.find_line_magic("load_ext")
-    again = wraps(plain)(lambda name: None if name.strip() == "halab" else plain(name))
-    shell.register_magic_function(again, "line", "load_ext")
+    load_ext = shell.find_line_magic("load_ext")
+    load_ext_quietly = wraps(load_ext)(
+        lambda name: None if name.strip() == "halab" else load_ext(name)
+    )
+    shell.register_magic_function(load_ext_quietly, "line", "load_ext")

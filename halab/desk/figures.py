@@ -11,7 +11,7 @@ from halab.cluster.pacemaker import Status, status
 from halab.core.errors import HalabError
 from halab.desk import cluster_drawing, drill_timeline
 from halab.desk.colours import BAD, INK, SERIES
-from halab.desk.picture import Picture, plot_area
+from halab.desk.picture import Picture, make_plot_area
 lazy from halab.drills.history import History
 lazy from halab.lab.lab import Lab
 
@@ -42,33 +42,33 @@ class Trade:
         )
 
 
-def cluster_status(lab: Lab) -> Status | None:
+def read_cluster_status(lab: Lab) -> Status | None:
     """Return the cluster's status from the first node that sees a DC and quorum.
 
     If no node does, return the status from the first node that answers; None if no node answers.
     """
-    first = None
+    first_status = None
     for node in lab:
         with suppress(HalabError):
             if node.state == "running":
-                seen = status(node)
-                if seen.dc and seen.quorum:
-                    return seen
-                first = first or seen
-    return first
+                node_status = status(node)
+                if node_status.dc and node_status.quorum:
+                    return node_status
+                first_status = first_status or node_status
+    return first_status
 
 
 def cluster(lab: Lab) -> Picture:
     """Draw the nodes on their bridge: power, DC, resources, and which node holds the virtual IP.
 
-    The last is observed from outside the nodes; the rest is what `cluster_status` returns.
+    The last is observed from outside the nodes; the rest is what `read_cluster_status` returns.
     """
-    return cluster_drawing.cluster(lab, cluster_status(lab))
+    return cluster_drawing.draw_cluster(lab, read_cluster_status(lab))
 
 
 def timeline(history: History) -> Picture:
     """Draw what happened during a drill: see `halab.desk.drill_timeline`."""
-    return drill_timeline.timeline(history)
+    return drill_timeline.draw_timeline(history)
 
 
 def trade(points: list[Trade]) -> Picture:
@@ -77,13 +77,13 @@ def trade(points: list[Trade]) -> Picture:
     The cost is the gap at a power cut, the gain the length of a pause of corosync that is forgiven.
     """
     sentence = "What a longer token costs and buys: " + "; ".join(map(str, points)) + "."
-    return Picture(sentence, partial(_trade, points))
+    return Picture(sentence, partial(_draw_trade, points))
 
 
-def _trade(points: list[Trade], width: int) -> Figure:
+def _draw_trade(points: list[Trade], width: int) -> Figure:
     """Draw the points `width` pixels wide."""
     tokens = [point.token for point in points]
-    key = {
+    legend = {
         "token + consensus in force": Line2D(
             tokens, [point.detection for point in points], color=INK, ls="--", lw=1
         ),
@@ -95,12 +95,12 @@ def _trade(points: list[Trade], width: int) -> Figure:
         (True, "^", "pause of corosync that was forgiven"),
         (False, "x", "pause that was not"),
     ):
-        some = [point for point in points if point.forgiven is forgiven]
-        if some:
-            x, y = [point.token for point in some], [point.pause for point in some]
-            key[label] = Line2D(x, y, color=SERIES[0], marker=marker, ms=8, ls="")
-    figure, axes = plot_area(width, 220, 40, key)
-    for line in key.values():
+        matching = [point for point in points if point.forgiven is forgiven]
+        if matching:
+            x, y = [point.token for point in matching], [point.pause for point in matching]
+            legend[label] = Line2D(x, y, color=SERIES[0], marker=marker, ms=8, ls="")
+    figure, axes = make_plot_area(width, 220, 40, legend)
+    for line in legend.values():
         axes.add_line(line)
     axes.autoscale_view()
     axes.set(xlabel="token in corosync.conf, seconds", ylabel="seconds", xticks=tokens)

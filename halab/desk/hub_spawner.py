@@ -16,7 +16,7 @@ from traitlets import Bool, default
 
 from halab.core.command import build_python_command
 
-ONE_HOST = (
+SHARED_HOST_NAME_ERROR = (
     "all users of this hub share one host name, so a student's page could use a visitor's login; "
     "set c.JupyterHub.subdomain_host, or c.LabSpawner.users_trust_each_other = True"
 )
@@ -32,20 +32,20 @@ class LabSpawner(LocalProcessSpawner):
     async def start(self) -> tuple[str, int]:
         """Raise HTTPError, which the hub shows and logs, unless each user has a host name."""
         if not (self.user.settings.get("subdomain_host") or self.users_trust_each_other):
-            raise HTTPError(500, ONE_HOST)
+            raise HTTPError(500, SHARED_HOST_NAME_ERROR)
         return await super().start()
 
     @default("cmd")
-    def _program(self) -> list[str]:
+    def _default_command(self) -> list[str]:
         return build_python_command("halabctl.jupyter.hub_server")
 
     @default("http_timeout")
-    def _seconds(self) -> int:
-        """How long the hub waits for the user's page; a lab and JupyterLab start before it."""
+    def _default_http_timeout(self) -> int:
+        """Return how many seconds the hub waits for the page. A lab and JupyterLab start first."""
         return 300
 
     def get_args(self) -> list[str]:
-        """None: the hub's arguments are for `jupyterhub-singleuser`."""
+        """Return no arguments, because those of the hub are meant for `jupyterhub-singleuser`."""
         return []
 
     def make_preexec_fn(self, name: str) -> Callable[[], None]:

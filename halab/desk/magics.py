@@ -45,21 +45,21 @@ from halab.desk import (
     cell_ends,
     second_try,
 )
-from halab.desk._blank_cells import Unanswered, is_blank_cell, running_exercise
+from halab.desk._blank_cells import BlankCellTransformer, find_running_exercise, is_blank_cell
 from halab.desk._cell_output import show, show_all
-from halab.desk._cell_scripts import assignments, run_on, run_script, script
-from halab.desk._console_cells import as_typed, console_commands, missing_end
-from halab.desk._file_cells import PASTED
+from halab.desk._cell_scripts import format_assignments, make_host_script, run_on, run_script
+from halab.desk._console_cells import describe_missing_end, split_commands, wrap_for_console
+from halab.desk._file_cells import PASTE_CORRECTIONS
 from halab.host import saved_clusters
 from halab.lab.lab import Lab, current
 from halab.lab.node import Node
-lazy from halab.desk._watch import is_skipped, watched
+lazy from halab.desk._watch import is_skipped, watch_experiment
 lazy from halab.experiments.undo import restore_saved_configuration
 
-fails = argument(
+_fails = argument(
     "--fails", action="store_true", help="the command must fail; print its exit status"
 )
-exercise = argument(
+_exercise = argument(
     "--exercise", metavar="NAME", help="first remove an earlier try of this exercise"
 )
 _keep = argument("--keep", action="store_true", help="continue the exercise's last try")
@@ -85,8 +85,8 @@ class LabMagics(Magics):
     _chapter = ""
 
     @magic_arguments()
-    @fails
-    @exercise
+    @_fails
+    @_exercise
     @_keep
     @_watch
     @_target
@@ -97,23 +97,23 @@ class LabMagics(Magics):
     def host(self, line: str, cell: str) -> None:
         """Run the cell as root on the lab host."""
         args = parse_argstring(self.host, line)
-        lab = self._lab()
+        lab = self._enter_lab()
         _no_terminal.warn_if_endless(cell)
 
-        def shell(text: str) -> str:
+        def run_shell(text: str) -> str:
             # `exec`, because timeout(1) would leave the process group that we end at an interrupt.
-            run = partial(lab.host.run, input=_long_cells.encoded(script(lab, text)))
-            done = run_script("host", run, "exec bash -s")
-            return show_all(lab, {"host": done}, args.fails, text, named=False)
+            run = partial(lab.host.run, input=_long_cells.encode(make_host_script(lab, text)))
+            result = run_script("host", run, "exec bash -s")
+            return show_all(lab, {"host": result}, args.fails, text, named=False)
 
         self._execute(
-            lab, args, cell, lab.host.run, lambda text: _power_cells.run(lab, text, shell)
+            lab, args, cell, lab.host.run, lambda text: _power_cells.run(lab, text, run_shell)
         )
 
     @magic_arguments()
     @argument("node", help="the name of a node")
-    @fails
-    @exercise
+    @_fails
+    @_exercise
     @_keep
     @_file
     @argument("--fetched", metavar="DIGEST", help="halab's note of the text that it has fetched")
@@ -129,7 +129,7 @@ class LabMagics(Magics):
     def node(self, line: str, cell: str) -> None:
         """Run the cell as root on a node, over SSH."""
         args = parse_argstring(self.node, line)
-        lab = self._lab()
+        lab = self._enter_lab()
         if args.node.startswith("{"):  # IPython leaves an expression that fails as it is
             raise UsageError(f"{args.node} has no value yet", fix="run the cell that sets it")
         node = lab.node(args.node)
@@ -139,15 +139,15 @@ class LabMagics(Magics):
         if _is_done(node, args):
             return
 
-        def commands(text: str) -> str:
-            text = _node_cells.on_shadow(args.shadow, text) if args.shadow else text
+        def run_commands(text: str) -> str:
+            text = _node_cells.wrap_for_shadow_cib(args.shadow, text) if args.shadow else text
             return show_all(lab, run_on(lab, (node,), text), args.fails, cell, named=False)
 
-        self._execute(lab, args, cell, node.run, commands)
+        self._execute(lab, args, cell, node.run, run_commands)
 
     @magic_arguments()
     @argument("node", help="the name of a node")
-    @exercise
+    @_exercise
     @_keep
     @argument("--file", metavar="PATH", help="the file to fetch")
     @line_magic("node")  # type: ignore[arg-type]
@@ -159,18 +159,20 @@ class LabMagics(Magics):
             fix = "to run commands, begin the cell with `%%node`, with two percent signs"
             raise UsageError("`%node` only fetches a file, so it needs `--file PATH`", fix=fix)
         assert self.shell and self.shell.payload_manager
-        lab = self._lab()
+        lab = self._enter_lab()
         text = _file_cells.fetch(lab.node(args.node), args.file, lab.settings.names)
         # Only the browser knows what the cell has by now, so we always ask for a new cell. If this
         # one still has the blank text, cells.js moves the file's text into it.
-        own = questions.get_execute_request().get("content", {}).get("code", "")
-        is_blank = is_blank_cell(own.strip().partition("\n")[2]) and own.lstrip().startswith("%")
+        running_code = questions.get_execute_request().get("content", {}).get("code", "")
+        is_blank = is_blank_cell(
+            running_code.strip().partition("\n")[2]
+        ) and running_code.lstrip().startswith("%")
         digest = own_answers.compute_fingerprint(text, lab.settings.node_name)
         new_cell = {
             "source": "set_next_input",
             "text": f"%%node {line} --fetched {digest}\n{text}",
             "replace": False,
-            "halab_blank": own if is_blank else None,
+            "halab_blank": running_code if is_blank else None,
         }
         self.shell.payload_manager.write_payload(new_cell)
         print("Edit the file's text, and run its cell to write the file.")
@@ -181,8 +183,8 @@ class LabMagics(Magics):
 
     @magic_arguments()
     @argument("node", nargs="*", help="the names of nodes; without one, all nodes")
-    @fails
-    @exercise
+    @_fails
+    @_exercise
     @_keep
     @_file
     @_watch
@@ -194,62 +196,62 @@ class LabMagics(Magics):
     def nodes(self, line: str, cell: str) -> None:
         """Run the cell as root on several nodes at once. Equal answers are shown once."""
         args = parse_argstring(self.nodes, line)
-        lab = self._lab()
+        lab = self._enter_lab()
         chosen = tuple(lab.node(name) for name in args.node) or lab.nodes
         if args.file:
             self._write(lab, args, chosen, cell)
             return
 
-        def commands(text: str) -> str:
+        def run_commands(text: str) -> str:
             return show_all(lab, run_on(lab, chosen, text), args.fails, cell, named=True)
 
         def run_undo(undo: str) -> object:
             return lab.each(lambda node: node.run(undo), chosen)
 
-        self._execute(lab, args, cell, run_undo, commands)
+        self._execute(lab, args, cell, run_undo, run_commands)
 
     @magic_arguments()
     @argument("node", help="the name of a node")
-    @fails
-    @exercise
+    @_fails
+    @_exercise
     @_keep
     @_file
     @cell_magic
     def console(self, line: str, cell: str) -> None:
         """Type the cell on a node's console, one command at a time. This needs no network."""
         args = parse_argstring(self.console, line)
-        lab = self._lab()
+        lab = self._enter_lab()
         if args.file:
             self._write(lab, args, (lab.node(args.node),), cell, console=True)
             return
-        text = cell.translate(PASTED)
+        text = cell.translate(PASTE_CORRECTIONS)
         _long_cells.require_fit(len(text.splitlines()), "lines")
-        commands = console_commands(text)
-        missing = missing_end(commands[-1]) if commands else ""
+        commands = split_commands(text)
+        missing = describe_missing_end(commands[-1]) if commands else ""
         if missing:  # the console would wait for the rest
             start = commands[-1].splitlines()[0]
             raise CommandFailed(f"nothing was typed, because `{start}` has no end: {missing}")
-        with lab.node(args.node).console() as console, self._try(lab, args, console.run):
+        with lab.node(args.node).console() as console, self._begin_try(lab, args, console.run):
             for command in commands:
                 print(f"root@console:~# {shorten(command, 'the cell has them')}")
                 _no_terminal.warn_if_endless(command)
-                typed = as_typed(lab, command)
+                typed = wrap_for_console(lab, command)
                 show(run_script(f"{args.node} console", console.run, typed), args.fails, command)
 
     def _write(
         self, lab: Lab, args: Namespace, nodes: tuple[Node, ...], cell: str, console: bool = False
     ) -> None:
         """Write the cell into a file. A node without its address gets it through its console."""
-        text = _file_cells.filled(cell.translate(PASTED), lab.settings.names)
+        text = _file_cells.fill_in_variables(cell.translate(PASTE_CORRECTIONS), lab.settings.names)
         with ExitStack() as stack:
             shells: list[Shell] = []
             for node in nodes:
                 by_ssh = node.placed and not console
                 shells.append(node if by_ssh else stack.enter_context(node.console()))
-            with self._try(lab, args, lambda undo: [shell.run(undo) for shell in shells]):
+            with self._begin_try(lab, args, lambda undo: [shell.run(undo) for shell in shells]):
                 if args.exercise and self.last_exercise and self.last_exercise.edits_file:
                     graded = saved_clusters.is_grading_lab(lab.settings.paths)
-                    text = _file_cells.for_this_cluster(shells[0], args.file, text, graded)
+                    text = _file_cells.adapt_corosync_conf(shells[0], args.file, text, graded)
                 for shell in shells:
                     print(_file_cells.write(shell, args.file, text))
 
@@ -258,68 +260,81 @@ class LabMagics(Magics):
         lab: Lab,
         args: Namespace,
         cell: str,
-        undo: Callable[[str], object],
-        commands: Callable[[str], str],
+        run_undo: Callable[[str], object],
+        run_commands: Callable[[str], str],
     ) -> None:
-        """Run a cell's commands as the try of its exercise, and under its watch."""
+        """Run a cell as a try of its exercise, and as an experiment if it has `--watch`.
+
+        `run_commands` runs and shows the cell's text, and `run_undo` runs the exercise's `run_undo`.
+        """
         for option in CLIENT_OPTIONS:
             if getattr(args, option) and not args.watch:
                 raise UsageError(f"`--{option}` only says what to watch", fix="add `--watch LABEL`")
-        attempt = self._try(lab, args, undo)
+        attempt = self._begin_try(lab, args, run_undo)
         is_practice = args.exercise and self.last_exercise and self.last_exercise.kind == "practice"
         if is_practice and saved_clusters.is_grading_lab(lab.settings.paths):
             print("This exercise gives no points and must cost none, so grading leaves it out.")
             return
         try:
-            _long_cells.require_fit(len(_long_cells.encoded(cell.translate(PASTED))), "bytes")
-            with attempt, _repeats.of_answer(cell) if args.exercise else nullcontext():
+            _long_cells.require_fit(
+                len(_long_cells.encode(cell.translate(PASTE_CORRECTIONS))), "bytes"
+            )
+            with (
+                attempt,
+                _repeats.explain_only_real_repeat(cell) if args.exercise else nullcontext(),
+            ):
                 if args.watch:
-                    self._watched(lab, args, cell, commands)
+                    self._run_experiment(lab, args, cell, run_commands)
                 else:
-                    commands(cell)
+                    run_commands(cell)
         except HalabError as error:
             if isinstance(error, CommandFailed) and _guide.is_outdated(self.shell):
                 print(_directions.OUTDATED)
                 return
             if not is_practice or questions.is_interactive():
                 raise
-            reason = cell_ends.removed(error.one_line)
+            reason = cell_ends.remove_quotes(error.one_line)
             print(f"This exercise gives no points, so we go on: {reason}")
 
-    def _watched(
-        self, lab: Lab, args: Namespace, cell: str, commands: Callable[[str], str]
+    def _run_experiment(
+        self, lab: Lab, args: Namespace, cell: str, run_commands: Callable[[str], str]
     ) -> None:
+        """Run a cell with `--watch`, with the experiment's variables set in its shell."""
         assert self.shell
         label = _unquote(args.watch)
         client = {name: _unquote(getattr(args, name) or "") for name in CLIENT_OPTIONS}
         if is_skipped(lab, label):
             return
-        with watched(lab, label, self.shell.user_ns, **client) as watch:
-            watch.output = commands(assignments(watch.variables) + cell)
+        with watch_experiment(lab, label, self.shell.user_ns, **client) as watch:
+            watch.output = run_commands(format_assignments(watch.variables) + cell)
 
-    def _try(
-        self, lab: Lab, args: Namespace, run: Callable[[str], object]
+    def _begin_try(
+        self, lab: Lab, args: Namespace, run_undo: Callable[[str], object]
     ) -> AbstractContextManager[None]:
-        """Note which exercise runs, if any, and take its earlier try back."""
+        """Note the cell's exercise, if any, and return a context that undoes its last try."""
         self._leave_earlier_chapter(lab)
         if not args.exercise:
             return nullcontext()
         clusters.refuse_tour(lab)
-        self.last_exercise = running_exercise(args.exercise) or exercises.find(args.exercise)
+        self.last_exercise = find_running_exercise(args.exercise) or exercises.find(args.exercise)
         if not self.last_exercise.checks:  # no check will count this try
             tried = self.last_exercise
             exercises.record_attempt(tried.name, lab.settings, tried.chapter)
-        return second_try.fresh(lab, self.last_exercise, run, args.keep)
+        return second_try.begin_try(lab, self.last_exercise, run_undo, args.keep)
 
     def _leave_earlier_chapter(self, lab: Lab) -> None:
-        """Before a further chapter changes the configuration, bring back one that is set aside."""
+        """Restore a configuration that was set aside, before an optional chapter's first cell."""
         manifest = manifests.read_all().get(exercises.this_kernel.chapter)
         if manifest and manifest.optional and manifest.name != self._chapter:
             restore_saved_configuration(lab)
             self._chapter = manifest.name
 
-    def _lab(self) -> Lab:
-        """The notebook's own `lab`, so that its connections are shared; else the current lab."""
+    def _enter_lab(self) -> Lab:
+        """Return the notebook's `lab`, to share its connections, or else the current lab.
+
+        This also records that a person works on the cluster. Raises UsageError for a chapter's cell
+        on the tour's cluster.
+        """
         lab = self.shell.user_ns.get("lab") if self.shell else None
         is_chapter = isinstance(lab, Lab) or re.match(r"\d\d-", questions.get_running_cell_id())
         lab = lab if isinstance(lab, Lab) else current()
@@ -330,22 +345,30 @@ class LabMagics(Magics):
 
 
 def _is_done(node: Node, args: Namespace) -> bool:
-    """True if an earlier run has created or removed the cell's object: crm would refuse again."""
+    """Tell whether the CIB is already as `--creates` or `--removes` says, and print that if so.
+
+    crm would refuse to do it a second time.
+    """
     name = args.creates or args.removes
     if not name:
         return False
-    exists = any(one.get("id") == name for one in pacemaker.cib(node).iterfind("configuration//*"))
-    done = exists if args.creates else not exists
-    if done:
+    exists = any(
+        element.get("id") == name for element in pacemaker.cib(node).iterfind("configuration//*")
+    )
+    is_done = exists if args.creates else not exists
+    if is_done:
         print(f"{name} {'exists' if exists else 'is gone'} already")
-    return done
+    return is_done
 
 
 def register(shell) -> None:
     """Add the magics to an IPython shell, and the message for exercises without an answer."""
     shell.register_magics(LabMagics)
-    if not any(isinstance(one, Unanswered) for one in shell.input_transformers_cleanup):
-        shell.input_transformers_cleanup.append(Unanswered())
+    if not any(
+        isinstance(transformer, BlankCellTransformer)
+        for transformer in shell.input_transformers_cleanup
+    ):
+        shell.input_transformers_cleanup.append(BlankCellTransformer())
 
 
 def _unquote(word: str) -> str:

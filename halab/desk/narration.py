@@ -15,7 +15,7 @@ lazy from pydantic import TypeAdapter
 from halab.core import progress_events
 from halab.core.template import render
 from halab.course.batch_runs import RELAYED
-from halab.desk.cell_timer import _person_looks
+from halab.desk.cell_timer import is_watched_by_person
 lazy from halab.desk import drill_timeline
 lazy from halab.drills.history import History
 
@@ -32,10 +32,10 @@ class Narrator:
         self.begin()
 
     def begin(self, *_: object) -> None:
-        """Start the clock."""
-        self._zero = self._last = time.monotonic()
+        """Start the clock, and forget the steps of earlier work."""
+        self._started_at = self._last_line_at = time.monotonic()
         #: What the work is doing now, as in "… still resetting".
-        self._now = ""
+        self._activity = ""
         self._ended = Event()
         #: The histories of drills, as JSON.
         self._timelines: list[str] = []
@@ -47,21 +47,25 @@ class Narrator:
             elif step.kind == "timeline":
                 self._timelines.append(step.text)
             else:
-                if not self._now and self._has_heartbeat:
+                if not self._activity and self._has_heartbeat:
                     Thread(target=self._fill_silence, args=(self._ended,), daemon=True).start()
                 if step.kind == "now":  # it names the present activity, and gets no line
-                    self._now = step.text
+                    self._activity = step.text
                 else:
-                    self._now = self._now or "working"
-                    self._last = time.monotonic()
-                self._show(f"{time.monotonic() - self._zero:.0f} s", step)
+                    self._activity = self._activity or "working"
+                    self._last_line_at = time.monotonic()
+                self._show(f"{time.monotonic() - self._started_at:.0f} s", step)
 
     def _fill_silence(self, ended: Event) -> None:
-        while not ended.wait(self._last + SILENCE - time.monotonic()):
+        """Say that the work goes on whenever there has been no step for `SILENCE` seconds."""
+        while not ended.wait(self._last_line_at + SILENCE - time.monotonic()):
             with self._lock:
-                if not ended.is_set() and time.monotonic() >= self._last + SILENCE:
-                    self._last = time.monotonic()
-                    self._still(f"{self._last - self._zero:.0f} s", f"… still {self._now}")
+                if not ended.is_set() and time.monotonic() >= self._last_line_at + SILENCE:
+                    self._last_line_at = time.monotonic()
+                    self._write_line(
+                        f"{self._last_line_at - self._started_at:.0f} s",
+                        f"… still {self._activity}",
+                    )
 
     def end(self, *_: object) -> None:
         """Show the timeline with the longest outage, if there is one."""
@@ -71,18 +75,18 @@ class Narrator:
             self.begin()
         if timelines:
             histories = map(TypeAdapter(History).validate_json, timelines)
-            self._draw(max(histories, key=lambda one: (one.longest, one.end)))
+            self._draw(max(histories, key=lambda history: (history.longest, history.end)))
 
     def _show(self, at: str, step: progress_events.Step) -> None:
         if step.kind != "now":
-            self._still(at, step.text)
+            self._write_line(at, step.text)
 
-    def _still(self, at: str, text: str) -> None:
+    def _write_line(self, at: str, text: str) -> None:
         with suppress(OSError):  # a closed terminal changes no verdict
             print(f"{at:>6}  {text}", file=sys.stderr, flush=True)
 
     def _draw(self, history: History) -> None:
-        print(f"\n{as_text(history, shutil.get_terminal_size().columns)}", file=sys.stderr)
+        print(f"\n{format_timeline(history, shutil.get_terminal_size().columns)}", file=sys.stderr)
 
 
 class CellNarrator(Narrator):
@@ -96,9 +100,9 @@ class CellNarrator(Narrator):
     def _show(self, at: str, step: progress_events.Step) -> None:
         if step.kind != "now":
             self._rows.append((at, step))
-        self._still(at, f"{step.text} …" if step.kind == "now" else "")
+        self._write_line(at, f"{step.text} …" if step.kind == "now" else "")
 
-    def _still(self, at: str, text: str) -> None:
+    def _write_line(self, at: str, text: str) -> None:
         page = HTML(render("steps.html.j2", rows=self._rows, now=text, ended=not at))
         if self._output:
             self._output.update(page)
@@ -108,16 +112,16 @@ class CellNarrator(Narrator):
     def end(self, *_: object) -> None:
         with self._lock:
             if self._output:
-                self._still("", "")
+                self._write_line("", "")
             super().end()
 
     def _draw(self, history: History) -> None:
-        display(drill_timeline.timeline(history))
+        display(drill_timeline.draw_timeline(history))
 
 
-def watch(shell: Any) -> None:
+def install(shell: Any) -> None:
     """Show steps under the cells of an IPython shell when a person looks at it."""
-    if not _person_looks():
+    if not is_watched_by_person():
         return
     narrator = CellNarrator()
     progress_events.listeners[:] = [narrator]  # the extension may be loaded again
@@ -126,14 +130,18 @@ def watch(shell: Any) -> None:
 
 
 @contextmanager
-def narrated(now: str = "working", *, has_heartbeat: bool = True) -> Iterator[None]:
+def narrate(now: str = "working", *, has_heartbeat: bool = True) -> Iterator[None]:
     """Show the steps of a command: in the cell that started it, or else on stderr.
 
     With `has_heartbeat`, a line says after each silence that the work `now` goes on.
     """
     listener = progress_events.connect_to_parent()
     # A kernel has one of these variables. The outputs of a batch run have no steps.
-    if not listener and {"JPY_PARENT_PID", RELAYED} & os.environ.keys() and not _person_looks():
+    if (
+        not listener
+        and {"JPY_PARENT_PID", RELAYED} & os.environ.keys()
+        and not is_watched_by_person()
+    ):
         yield
         return
     narrator = Narrator(has_heartbeat=has_heartbeat)
@@ -145,29 +153,29 @@ def narrated(now: str = "working", *, has_heartbeat: bool = True) -> Iterator[No
             narrator.end()
 
 
-def as_text(history: History, width: int) -> str:
-    """A timeline for a terminal of this width: a lane for each node, and one for the outages."""
-    gone = f"no {history.answer}"
-    nodes = sorted({one.node for one in history.samples if one.node})
-    left = max(map(len, [*nodes, gone])) + 2
-    cells = max(width - left - 1, 10)
-    lanes = {name: ["·"] * cells for name in [*nodes, gone]}
+def format_timeline(history: History, width: int) -> str:
+    """Return a timeline for a terminal: a lane for each node, and one for the outages."""
+    outage_label = f"no {history.answer}"
+    nodes = sorted({sample.node for sample in history.samples if sample.node})
+    label_width = max(map(len, [*nodes, outage_label])) + 2
+    columns = max(width - label_width - 1, 10)
+    lanes = {name: ["·"] * columns for name in [*nodes, outage_label]}
 
-    def cell(at: float) -> int:
-        return min(int(at / (history.end or 1) * cells), cells - 1)
+    def find_column(at: float) -> int:
+        return min(int(at / (history.end or 1) * columns), columns - 1)
 
-    for one in history.samples:
-        if one.node:
-            lanes[one.node][cell(one.done)] = "█"
+    for sample in history.samples:
+        if sample.node:
+            lanes[sample.node][find_column(sample.done)] = "█"
     for outage in history.outages:
-        for k in range(cell(outage.start), cell(outage.end) + 1):
-            lanes[gone][k] = "x"
-    lines = [f"{name:{left}}{''.join(lane)}" for name, lane in lanes.items()]
+        for column in range(find_column(outage.start), find_column(outage.end) + 1):
+            lanes[outage_label][column] = "x"
+    lines = [f"{name:{label_width}}{''.join(lane)}" for name, lane in lanes.items()]
     end_label = f"{history.end:.0f} s"
-    lines.append(" " * left + "0 s" + end_label.rjust(cells - len("0 s")))
+    lines.append(" " * label_width + "0 s" + end_label.rjust(columns - len("0 s")))
     for at, text in history.marks:
-        before = left + cell(at)
-        fits = before + len(text) + 2 < width
-        lines.append(f"{'':{before}}^ {text}" if fits else f"{text:>{before - 1}} ^")
+        indent = label_width + find_column(at)
+        fits = indent + len(text) + 2 < width
+        lines.append(f"{'':{indent}}^ {text}" if fits else f"{text:>{indent - 1}} ^")
     lines.append(f"The longest time without a {history.answer} was {history.longest:.1f} s.")
     return "\n".join(lines)

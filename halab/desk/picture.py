@@ -38,14 +38,14 @@ PIXELS_PER_INCH = 96
 WIDE, NARROW = 600, 340
 #: A column of fewer pixels gets the narrow drawing. In a column of this width the wide one has
 #: labels of 11 pixels.
-LEAST = 550
+MIN_WIDE_COLUMN = 550
 #: The size of all text, in pixels, and in points.
-PIXELS = 12
-POINTS = PIXELS * 0.75
+FONT_PIXELS = 12
+FONT_POINTS = FONT_PIXELS * 0.75
 #: The room to the right of the axes, for half a label of the x axis, in pixels.
-RIGHT = 16
+RIGHT_MARGIN = 16
 #: What an entry of a key needs beside its text, in pixels: the example, and the spaces around it.
-EXAMPLE = 38
+LEGEND_ENTRY_PADDING = 38
 STYLE: Any = {
     "figure.dpi": PIXELS_PER_INCH,
     "figure.facecolor": SHEET,
@@ -59,11 +59,11 @@ STYLE: Any = {
     "xtick.color": INK,
     "ytick.color": INK,
     "font.family": "DejaVu Sans",
-    "font.size": POINTS,
-    "axes.labelsize": POINTS,
-    "xtick.labelsize": POINTS,
-    "ytick.labelsize": POINTS,
-    "legend.fontsize": POINTS,
+    "font.size": FONT_POINTS,
+    "axes.labelsize": FONT_POINTS,
+    "xtick.labelsize": FONT_POINTS,
+    "ytick.labelsize": FONT_POINTS,
+    "legend.fontsize": FONT_POINTS,
     "legend.frameon": False,
     "legend.handlelength": 1.4,
     "legend.handletextpad": 0.5,
@@ -74,14 +74,14 @@ STYLE: Any = {
 #: Without these, matplotlib writes the date and its version into the file.
 METADATA = dict.fromkeys(("Date", "Creator", "Format", "Type"))
 #: Characters that need no escape in a `data:` address between double quotation marks.
-SAFE = " !$'()*+,/:;<=>?@"
+URL_SAFE = " !$'()*+,/:;<=>?@"
 FONTS = "DejaVu Sans, Verdana, sans-serif"
 #: Concerns only the element that contains the style: `@scope` (CSS Cascading and Inheritance 6).
 CSS = (
     "@scope{:scope{container-type:inline-size}"
-    f'@container (max-width:{LEAST - 1}px){{img{{max-width:460px!important;content:url("%s")}}}}}}'
+    f'@container (max-width:{MIN_WIDE_COLUMN - 1}px){{img{{max-width:460px!important;content:url("%s")}}}}}}'
 )
-IMAGE = "display:block;width:100%;max-width:760px;height:auto;padding:0;background:none"
+IMAGE_STYLE = "display:block;width:100%;max-width:760px;height:auto;padding:0;background:none"
 
 
 class Picture:
@@ -104,7 +104,7 @@ class Picture:
         return self.sentence
 
     def _repr_html_(self) -> str:
-        return html(self.sentence, data_url(self.wide), data_url(self.narrow))
+        return make_html(self.sentence, make_data_url(self.wide), make_data_url(self.narrow))
 
     def _repr_png_(self) -> tuple[bytes, dict[str, str]]:
         """For programs that show no HTML, such as nbconvert on its way to LaTeX."""
@@ -114,25 +114,25 @@ class Picture:
         return file.getvalue(), {"alt": self.sentence}
 
 
-def html(sentence: str, wide: str, narrow: str) -> str:
-    """The HTML of a picture with the addresses of its drawings.
+def make_html(sentence: str, wide: str, narrow: str) -> str:
+    """Return the HTML of a picture, from its sentence and the URLs of its two drawings.
 
-    The theme of the book changes images without the class `dark-light`.
+    The image has the class `dark-light`, or else the theme of the book would change its colours.
     """
     style = CSS % narrow.replace("<", "%3C")  # so no tag can end the style
     return (
         f'<div class="halab-picture"><style>{style}</style><img class="dark-light" '
-        f'style="{IMAGE}" alt="{escape(sentence)}" src="{wide}"></div>'
+        f'style="{IMAGE_STYLE}" alt="{escape(sentence)}" src="{wide}"></div>'
     )
 
 
-def data_url(figure: Figure) -> str:
-    """A drawing as an address that contains it."""
-    return "data:image/svg+xml," + quote(svg(figure), safe=SAFE)
+def make_data_url(figure: Figure) -> str:
+    """Return a `data:` URL that contains the drawing."""
+    return "data:image/svg+xml," + quote(make_svg(figure), safe=URL_SAFE)
 
 
-def svg(figure: Figure) -> str:
-    """A drawing as SVG. The same drawing always gives the same text."""
+def make_svg(figure: Figure) -> str:
+    """Return a drawing as SVG. The same drawing always gives the same text."""
     file = StringIO()
     with rc_context(STYLE):
         figure.savefig(file, format="svg", metadata=METADATA)
@@ -144,26 +144,26 @@ def svg(figure: Figure) -> str:
     # One decimal is enough for a coordinate. IP addresses never have four digits after a point.
     text = re.sub(r"(\.\d)\d{3,}", r"\1", text)
     light, dark = "", ""
-    for number, (colour, other) in enumerate(DARK.items()):
+    for number, (colour, dark_colour) in enumerate(DARK.items()):
         text = text.replace(colour, f"var(--c{number})")
         light += f"--c{number}:{colour};"
-        dark += f"--c{number}:{other};"
+        dark += f"--c{number}:{dark_colour};"
     style = f"<style>svg{{{light}}}@media (prefers-color-scheme:dark){{svg{{{dark}}}}}</style>"
     return text.replace("<defs>", f"{style}<defs>", 1)
 
 
-def text_width(text: str, weight: str = "normal") -> float:
-    """The width of a text in pixels."""
-    font = FontProperties(family="DejaVu Sans", size=POINTS, weight=weight)
+def measure_text(text: str, weight: str = "normal") -> float:
+    """Return the width of a text in pixels."""
+    font = FontProperties(family="DejaVu Sans", size=FONT_POINTS, weight=weight)
     width, _, _ = text_to_path.get_text_width_height_descent(text, font, ismath=False)
-    return width * PIXELS / POINTS
+    return width * FONT_PIXELS / FONT_POINTS
 
 
 #: What the colours of a drawing mean: text -> an example, or several on top of each other.
 Key = Mapping[str, Artist | tuple[Artist, ...]]
 
 
-def plot_area(width: int, height: float, left: float, key: Key) -> tuple[Figure, Axes]:
+def make_plot_area(width: int, height: float, left: float, key: Key) -> tuple[Figure, Axes]:
     """Return a new drawing and its axes, with a key below them; all lengths in pixels.
 
     Args:
@@ -178,29 +178,36 @@ def plot_area(width: int, height: float, left: float, key: Key) -> tuple[Figure,
         handles=list(key.values()),
         labels=list(key),
         loc="lower left",
-        ncols=columns([text_width(text) + EXAMPLE for text in key], width),
+        ncols=count_legend_columns(
+            [measure_text(text) + LEGEND_ENTRY_PADDING for text in key], width
+        ),
         borderaxespad=0,
     )
     box = legend.get_window_extent()
     total = height + below + box.height + 6
     figure.set_size_inches(width / PIXELS_PER_INCH, total / PIXELS_PER_INCH)
     axes = figure.add_axes(
-        (left / width, (box.height + below) / total, (width - left - RIGHT) / width, height / total)
+        (
+            left / width,
+            (box.height + below) / total,
+            (width - left - RIGHT_MARGIN) / width,
+            height / total,
+        )
     )
     return figure, axes
 
 
-def columns(widths: list[float], room: float) -> int:
+def count_legend_columns(widths: list[float], room: float) -> int:
     """Return how many columns of a key fit into this room, for entries of these widths.
 
     A legend fills one column after the other. If the columns cannot be equally long, the first ones
     have one more entry.
     """
     for count in range(len(widths), 1, -1):
-        rows, longer = divmod(len(widths), count)
+        rows, longer_columns = divmod(len(widths), count)
         total, begin = 0.0, 0
         for column in range(count):
-            end = begin + (rows + 1 if column < longer else rows)
+            end = begin + (rows + 1 if column < longer_columns else rows)
             total += max(widths[begin:end])
             begin = end
         if total <= room:

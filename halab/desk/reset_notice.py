@@ -1,4 +1,4 @@
-"""A line in notebooks that were open while somebody reset the lab."""
+"""Print a notice in notebooks that were open while somebody reset the lab."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -15,26 +15,26 @@ class ResetNotice:
 
     def __init__(self, record: Path) -> None:
         self._record = record
-        self._seen = self._time()
+        self._known_reset_time = self._read_reset_time()
 
-    def look(self, *_: object) -> None:
+    def print_if_reset(self, *_: object) -> None:
         """Print the line once after a reset (IPython's event `pre_run_cell`)."""
-        time = self._time()
-        if time != self._seen:
-            self._seen = time
+        time = self._read_reset_time()
+        if time != self._known_reset_time:
+            self._known_reset_time = time
             if time:
                 print(NOTICE.format(chapter=self._record.read_text()))
 
-    def _time(self) -> int:
-        """When the record was written, in ns; 0 if there is none."""
+    def _read_reset_time(self) -> int:
+        """Return when the lab's record of its last reset was written, in ns; 0 without one."""
         try:
             return self._record.stat().st_mtime_ns
         except OSError:
             return 0
 
 
-def watch(shell: Any) -> None:
+def install(shell: Any) -> None:
     """Look for a reset before each cell of an IPython shell."""
     with suppress(HalabError):  # without a lab, the first cell says so
         notice = ResetNotice(current().settings.paths.last_reset)
-        shell.events.register("pre_run_cell", notice.look)
+        shell.events.register("pre_run_cell", notice.print_if_reset)

@@ -36,7 +36,7 @@ def select_chapters(
     """Combine the chapters that a command names with those that have counted so far."""
     graded = {chapter for outcome in outcomes.values() for chapter in outcome.parts}
     before = record.assigned or graded
-    requested = request.week or chapter_choice.from_list(
+    requested = request.week or chapter_choice.select_from_options(
         request.first, request.last, request.listed
     )
     if before and record.listed:

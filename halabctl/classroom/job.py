@@ -124,13 +124,13 @@ class Outcome(BaseModel):
 
 def digest_course() -> str:
     """Return a digest of our course, of halab, and of the recipe of the nodes' image."""
-    return short_digest(f"{Image(load()).digest} {course_digest.of_course()}")
+    return short_digest(f"{Image(load()).digest} {course_digest.digest_course()}")
 
 
 def _digest_conditions() -> str:
     """Return a digest of the labs' settings, of halab, and of our course without its checks."""
     settings = load().model_dump_json(exclude=set(IRRELEVANT))
-    return short_digest(f"{settings} {course_digest.of_course(checks=False)}")
+    return short_digest(f"{settings} {course_digest.digest_course(with_checks=False)}")
 
 
 @cache
@@ -157,8 +157,8 @@ def make_empty_job(checks: dict[str, str]) -> Job:
         checks=checks,
         course=digest_course(),
         conditions=_digest_conditions(),
-        own_course=course_digest.of_own_files(),
-        own_conditions=course_digest.of_own_files(checks=False),
+        own_course=course_digest.digest_teacher_files(),
+        own_conditions=course_digest.digest_teacher_files(with_checks=False),
     )
 
 

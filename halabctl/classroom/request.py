@@ -56,7 +56,9 @@ class Request:
     @property
     def week(self) -> list[str]:
         """The chapters of `--only`. Raises UsageError."""
-        return [] if self.only is None else chapter_choice.from_list(None, None, self.only)
+        return (
+            [] if self.only is None else chapter_choice.select_from_options(None, None, self.only)
+        )
 
     @property
     def has_chapter_option(self) -> bool:
@@ -92,7 +94,7 @@ class Request:
             raise UsageError("--regrade reads no download", fix=fix)
         if (self.first or self.last) and not self.hand_ins:
             raise UsageError("--from and --to need hand-ins", fix="say what counts with --chapters")
-        chapter_choice.from_list(self.first, self.last, self.listed)
+        chapter_choice.select_from_options(self.first, self.last, self.listed)
         if not self.dry_run:
             self._refuse_unsafe_or_missing()
 

@@ -17,7 +17,7 @@ from halab.core.command import build_python_command
 from halab.core.errors import HalabError, UsageError
 from halab.core.files import write_text
 from halab.course import clusters, text_layout
-from halab.desk.narration import narrated
+from halab.desk.narration import narrate
 from halab.drills.lab_lock import lock_lab
 from halab.grading import checked_chapters
 from halab.host import saved_clusters, student_side
@@ -165,7 +165,7 @@ def run(
     results = lent_folders.resolved(results) if results else None
     names, busy = list[str](), False
     with suppress(HalabError, OSError):  # the run itself meets these errors, and records them
-        names = chapter_choice.from_list(first, last, listed)
+        names = chapter_choice.select_from_options(first, last, listed)
         busy = saved_clusters.in_a_run(current().settings.paths)
     if results:  # before the run writes its page there
         run_command.refuse_own_copies(results, names, notebooks)
@@ -177,7 +177,7 @@ def run(
             _forget(markdown_file)
         refuse_wrong_use()
         request = run_command.Request(
-            asked=chapter_choice.from_list(first, last, listed),
+            asked=chapter_choice.select_from_options(first, last, listed),
             notebooks=lent_folders.resolved(notebooks) if notebooks else None,
             results=results,
             labs=labs,
@@ -257,7 +257,7 @@ def check(
         )
     lab = current()
     names = names or select_runnable(
-        [name for name in chapter_choice.pick(None, None) if name in known], lab.settings
+        [name for name in chapter_choice.select_range(None, None) if name in known], lab.settings
     )
     if not lab.host.inside:
         if more or manifests.list_teacher_folders():
@@ -266,7 +266,7 @@ def check(
     clusters.refuse_tour(lab)
     with (
         lock_lab(lab, "`halab check`", shared=not any(map(checked_chapters.breaks_cluster, names))),
-        narrated("checking"),
+        narrate("checking"),
         runner.temporary_folder() as folder,
     ):
         path, kept = folder / "report.json", folder / "answers"
@@ -342,20 +342,20 @@ def reset(chapter: str) -> int:
     Example: halab reset 03-pacemaker
     """
 
-    (name,) = chapter_choice.pick(chapter, chapter)
+    (name,) = chapter_choice.select_range(chapter, chapter)
     lab = current()
     if lab.host.inside and saved_clusters.is_grading_lab(lab.settings.paths):
         # A hand-in cannot run our solutions, so a reset would leave it without a cluster.
         screen.print("halab resets nothing while it grades a hand-in")
         return 0
-    chapter_choice.refuse_strangers_folder()
+    chapter_choice.refuse_untrusted_working_directory()
     if not lab.host.inside:
         host = started_host()
         clusters.ask_at_limit(lab)
         snapshot_lab.fill_cache(host, name)
         return _run_and_publish(host)
     clusters.ask_at_limit(lab)  # before the lines of progress, which would cover the question
-    with only_run(lab, "`halab reset`"), narrated("resetting"):
+    with only_run(lab, "`halab reset`"), narrate("resetting"):
         reset_to(lab, name, printer())
     screen.print(f"the lab is at the start of {name}")
     _mention_kernels(lab)
@@ -377,7 +377,7 @@ def restore(number: int | None, copy: bool = False) -> int:
     number = (number or 0) if copy else exchange.choose(lab, number)
     if not lab.host.inside:
         return run_inside(started_host(), *sys.argv[1:])
-    with only_run(lab, "`halab restore`"), narrated("waiting for the nodes to boot"):
+    with only_run(lab, "`halab restore`"), narrate("waiting for the nodes to boot"):
         (exchange.start_from if copy else exchange.restore)(lab, number, printer())
     screen.print("the copy has booted" if copy else f"cluster {number} is back")
     _mention_kernels(lab)
@@ -437,7 +437,7 @@ def student(
 
     Example: halab student ~/workbook
     """
-    only = None if listed is None else chapter_choice.from_list(None, None, listed)
+    only = None if listed is None else chapter_choice.select_from_options(None, None, listed)
     github = github or repository.origin()
     if github and (roster or not course):
         repository.name_and_ref(github)  # before the examination, which takes long

@@ -8,7 +8,7 @@ import click
 
 from halab.core import manifests
 from halab.core.errors import HalabError, StudentError, UsageError
-from halab.desk.narration import narrated
+from halab.desk.narration import narrate
 from halab.drills.lab_lock import lock_lab
 from halab.lab.lab import Lab, current
 from halabctl import chapter_choice
@@ -111,7 +111,7 @@ def drill(
         is_each_node = each_node or catalogue.GO_LIVE in faults
         rounds = rehearsal.drill_each_node(names) if is_each_node else rehearsal.drill_holder(names)
         try:
-            with narrated("drilling", has_heartbeat=False):
+            with narrate("drilling", has_heartbeat=False):
                 for finished in rounds:
                     report.rounds.append(finished)
         except BaseException as error:
@@ -129,7 +129,7 @@ def drill(
 def _require_the_page(lab: Lab) -> None:
     """Raise UsageError if the cluster lacks the course's web site, which is drilled by default."""
     reached = prerequisites.count_finished_chapters(lab)
-    if reached < len(chapter_choice.up_to(manifests.find_first_with_service().name)):
+    if reached < len(chapter_choice.list_notebooks_up_to(manifests.find_first_with_service().name)):
         raise UsageError(
             f"a drill needs {prerequisites.PREREQUISITES[reached].what}",
             fix="name your own service with `--resource`, or take the course's with `halab tour`",

@@ -16,7 +16,7 @@ import click
 from halab.core import notebook_wording, progress_events
 from halab.core.errors import StudentError, UsageError
 from halab.course import clusters, text_layout
-from halab.desk.narration import narrated
+from halab.desk.narration import narrate
 from halab.host import saved_clusters
 from halab.host.broker import Client, read_answer
 from halab.lab import incident_record as record
@@ -85,7 +85,7 @@ def _ask_service(lab: Lab, action: str, name: str = "", seed: int = 0) -> Any:
 @contextmanager
 def _lock_lab(lab: Lab, who: str = "`halab incident`") -> Iterator[None]:
     """Lock the lab for this command, unless the run that executes this notebook has locked it."""
-    with only_run(lab, who, nests=True), clusters.act_as_command(), narrated():
+    with only_run(lab, who, nests=True), clusters.act_as_command(), narrate():
         yield
 
 
@@ -193,8 +193,8 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
     chapter_choice.require_nodes(
         chapters.select_runnable([after], lab.settings), lab.settings.nodes
     )
-    chapter_choice.refuse_strangers_folder()
-    way = chapter_choice.up_to(after)
+    chapter_choice.refuse_untrusted_working_directory()
+    way = chapter_choice.list_notebooks_up_to(after)
     if not lab.host.inside:
         host = started_host()
         snapshot_lab.fill_cache_to_end(host, after)

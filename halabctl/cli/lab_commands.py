@@ -15,7 +15,7 @@ from halab.access import network_guard, terminal
 from halab.core.errors import HalabError, UsageError
 from halab.core.settings import CONSOLE_PASSWORD, load
 from halab.course import clusters
-from halab.desk.narration import narrated
+from halab.desk.narration import narrate
 from halab.drills import lab_lock
 from halab.host import saved_clusters, student_side
 from halab.host.broker import Client
@@ -81,7 +81,7 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
     whole = False
     with lab_lock.lock_lab(lab, "`halab up`"):
         if saved_clusters.stopped(lab.settings.paths).exists():
-            with narrated("waiting for the nodes to boot"):
+            with narrate("waiting for the nodes to boot"):
                 whole = booting.resume(lab, printer())
         # `lab.up` replaces the student's own rule for NAT, so a whole lab does without.
         if not whole and not empty:

@@ -75,7 +75,7 @@ def execute(lab: Lab, request: Request) -> tuple[int, Path | None]:
     if notebooks and taken_folders.is_taken(notebooks):
         as_root()
         taken_folders.give_back(notebooks, get_calling_user().pw_uid, get_calling_user().pw_gid)
-    chapter_choice.refuse_strangers_folder()
+    chapter_choice.refuse_untrusted_working_directory()
     if notebooks:
         _require_notebooks(notebooks, names)
     if lab.host.inside:
@@ -159,7 +159,7 @@ def _in_own_lab(lab: Lab, request: Request, beside: str) -> int:
     code, run = INTERRUPTED, os.getppid()
     try:
         host, options = _started(request)
-        if before := chapter_choice.up_to(request.asked[0])[:-1]:
+        if before := chapter_choice.list_notebooks_up_to(request.asked[0])[:-1]:
             users = Host(lab.settings.model_copy(update={"name": beside}))
             snapshot_cache.borrow(host, users, snapshots.make_name(before))
         code = _run_and_publish(host, *options)

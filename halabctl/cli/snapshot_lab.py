@@ -19,7 +19,7 @@ def fill_cache(host: Host, chapter: str) -> None:
 
     If the second lab fails, for example for lack of memory, the first one runs the chapters.
     """
-    before = chapter_choice.up_to(chapter)[:-1]
+    before = chapter_choice.list_notebooks_up_to(chapter)[:-1]
     if not before or not host.settings.capabilities.private_host:
         return
     name = snapshots.make_name(before)

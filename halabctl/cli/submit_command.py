@@ -73,7 +73,7 @@ def submit(
     if (folder / "work").is_dir() and not any(folder.glob("[0-9][0-9]-*.ipynb")):
         folder /= "work"
     every = last is None and listed is None
-    chosen = chapters.names() if every else chapter_choice.from_list(None, last, listed)
+    chosen = chapters.names() if every else chapter_choice.select_from_options(None, last, listed)
     manifest, notebooks = _look(folder, student.strip(), chosen, every=every)
     write = write_bytes if out else _write_beside_notebooks
     out = out or folder / f"{results.folder_name(manifest.student)}.zip"

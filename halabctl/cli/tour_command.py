@@ -28,7 +28,7 @@ def tour(end: bool) -> int:
     if not lab.settings.capabilities.makes_nodes:
         raise UsageError("the tour needs nodes that halab makes", fix="begin with chapter 02")
     chapter_choice.require_nodes([last], lab.settings.nodes)
-    chapter_choice.refuse_strangers_folder()
+    chapter_choice.refuse_untrusted_working_directory()
     if not lab.host.inside:
         return _run_and_publish(started_host())
     if saved_clusters.is_grading_lab(lab.settings.paths):
@@ -46,7 +46,9 @@ def tour(end: bool) -> int:
             fix = "solve it first, or run `halab incident leave`"
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
         clusters.begin_tour(lab, progress_events.report_step)
-        reset.build_to_end_of(lab, chapter_choice.up_to(last), progress_events.report_step)
+        reset.build_to_end_of(
+            lab, chapter_choice.list_notebooks_up_to(last), progress_events.report_step
+        )
         clusters.mark_tour_built(lab)
     click.echo("The cluster is ready.")
     return 0

@@ -33,7 +33,7 @@ from halab.core.settings import Settings
 from halab.core.template import render
 from halab.core.timeouts import seconds
 from halab.course.variant import rename_nodes
-from halab.desk.cell_timer import DESK
+from halab.desk.cell_timer import JUPYTERLAB_VARIABLE
 from halab.lab import shell_profile
 from halab.lab.lab import current
 from halabctl.code_folders import TEMPLATES
@@ -98,7 +98,7 @@ def _environment(own: Path, sockets: Path, token: str) -> dict[str, str]:
         "JUPYTER_RUNTIME_DIR": str(sockets),
         "IPYTHONDIR": str(own / "ipython"),
         "JUPYTER_TOKEN": token,
-        DESK: "1",
+        JUPYTERLAB_VARIABLE: "1",
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
     }
 
@@ -225,8 +225,8 @@ KERNEL_CONFIG = {
     "InteractiveShellApp": {
         "exec_lines": [
             "import halab.desk.magics; halab.desk.magics.register(get_ipython())",
-            "import halab.desk.cell_errors; halab.desk.cell_errors.explain(get_ipython())",
-            "import halab.desk._guide; halab.desk._guide.watch(get_ipython())",
+            "import halab.desk.cell_errors; halab.desk.cell_errors.install(get_ipython())",
+            "import halab.desk._guide; halab.desk._guide.install(get_ipython())",
         ]
     }
 }

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from halab.core.command import run_here
 from halab.host.user_ids import STUDENTS
-from halabctl.file_trees import mounts_below
+from halabctl.file_trees import list_mounts_below
 from halabctl.root_side import container, overlay_trial
 from halabctl.root_side.isolation import cgroups
 
@@ -76,7 +76,7 @@ def for_containers(cache: Path, state: Path) -> Iterator[Permission]:
         _option("--device-cgroup-rule 'a *:* rwm'"),
     )
     # A node mounts a /proc of its own. The kernel forbids that where parts of ours are hidden.
-    hidden = Path("/proc/sys") in mounts_below(Path("/proc/sys"))
+    hidden = Path("/proc/sys") in list_mounts_below(Path("/proc/sys"))
     yield Permission(
         "a complete /proc",
         "parts of it are hidden or read-only" if hidden else "",

@@ -119,7 +119,7 @@ class Run:
                 self._write_bookmark(name)
                 # A snapshot must come from our own chapters, and never from a student's copies.
                 if self.keeps_disks and not self.notebooks:
-                    snapshots.take(self.lab, chapter_choice.up_to(name), line)
+                    snapshots.take(self.lab, chapter_choice.list_notebooks_up_to(name), line)
                 kernels.end(index)
         return 0
 

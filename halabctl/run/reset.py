@@ -39,7 +39,7 @@ def reset_to(lab: Lab, chapter: str, line: Callable[[str], None]) -> None:
     (name,) = chapters.select_runnable([chapters.resolve_name(chapter)], lab.settings)
     with clusters.act_as_command():
         clusters.make_room(lab, f"halab reset {name}", line)
-        build_to_end_of(lab, chapter_choice.up_to(name)[:-1], line)
+        build_to_end_of(lab, chapter_choice.list_notebooks_up_to(name)[:-1], line)
     lab.settings.paths.progress.mkdir(exist_ok=True, parents=True)
     built = chapters.all_manifests()[name].after or ""
     bookmarks.write(lab.settings.paths, bookmarks.Bookmark(built=built, made_for=name))
@@ -70,7 +70,9 @@ def _build(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
     folder = lab.settings.paths.reset
     shutil.rmtree(folder, ignore_errors=True)
     done_count = (
-        snapshots.count_covered_chapters(lab, chapter_choice.up_to(names[-1])) if names else 0
+        snapshots.count_covered_chapters(lab, chapter_choice.list_notebooks_up_to(names[-1]))
+        if names
+        else 0
     )
     if done_count and not _restore(lab, names[done_count - 1], line):
         done_count = 0
@@ -102,7 +104,7 @@ def _restore(lab: Lab, chapter: str, line: Callable[[str], None]) -> bool:
     # On a busy machine one boot may go wrong. A second one costs far less than the chapters.
     for _ in range(2):
         try:
-            snapshots.restore(lab, chapter_choice.up_to(chapter), line)
+            snapshots.restore(lab, chapter_choice.list_notebooks_up_to(chapter), line)
             return True
         except HalabError as error:
             reason = error.one_line

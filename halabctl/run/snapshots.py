@@ -173,4 +173,4 @@ def make_name(done: list[Path]) -> str:
 
     It has a digest of the course and the code, so that an outdated snapshot is not found.
     """
-    return f"{done[-1].stem}-{course_digest.of_chapters(done)}"
+    return f"{done[-1].stem}-{course_digest.digest_snapshot_inputs(done)}"

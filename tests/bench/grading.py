@@ -39,7 +39,9 @@ def graded(chapter: str, exit_code: int) -> float:
 
 def right() -> dict[str, float]:
     """Grade the chapters; all checks pass."""
-    return {f"checks {name[:2]}": graded(name, 0) for name in chapter_choice.pick(None, "05")}
+    return {
+        f"checks {name[:2]}": graded(name, 0) for name in chapter_choice.select_range(None, "05")
+    }
 
 
 def wrong() -> dict[str, float]:

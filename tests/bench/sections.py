@@ -20,7 +20,7 @@ from halabctl.root_side.images.root_file_system import BASE, HEADS
 from tests.bench.measuring import DEADLINE, LAB, halab, inside, memory, processor_seconds, timed
 
 Section = Callable[[], Iterator[tuple[str, float]]]
-FIVE = chapter_choice.pick(None, "05")
+FIVE = chapter_choice.select_range(None, "05")
 #: Seconds for which an idle lab is watched.
 WATCHED = 10
 

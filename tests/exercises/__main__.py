@@ -163,7 +163,7 @@ def try_practice(one: Exercise) -> list[str]:
     with ExitStack() as kernels:
         kernel = chain.start_kernel(kernels)
         found = execute(blank(one), kernel)
-        found += [text for text in execute(tries, kernel) if _repeats.SENTENCE not in text]
+        found += [text for text in execute(tries, kernel) if _repeats.REPEAT_ADVICE not in text]
         found += execute(rest, kernel)  # its last cell fails without full points
     shown = [output.get("data", {}).get("text/plain", "") for output in tries.cells[0].outputs]
     if not reached_goal("\n".join(shown)):

@@ -173,7 +173,7 @@ class Walk:
             self.must_work(interruptions.linked(done.markdown)[-1].cell, ", as halab asks")
             done = self.execute(self.cells[cell], cell)
         one = self.exercises.get(cell)
-        if (remark or self.has_stopped) and _repeats.SENTENCE in done.text:
+        if (remark or self.has_stopped) and _repeats.REPEAT_ADVICE in done.text:
             done.failed = False
         elif one and one.kind == "practice" and not reached_goal(done.text):
             done.failed = True

@@ -20,7 +20,7 @@ LIVE = (
 def typed() -> list[str]:
     """Return the crm commands of the required chapters that need no cluster."""
     found = []
-    for name in chapter_choice.pick(None, None):
+    for name in chapter_choice.select_range(None, None):
         for cell in nbformat.read(chapters.path(name), as_version=4).cells:
             if cell.cell_type == "code":
                 found += pcs.commands(cell.source)

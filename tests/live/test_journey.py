@@ -23,7 +23,7 @@ from halab.course import exercises
 from halab.drills import faults, until
 from halab.lab.lab import Lab
 from halab.lab.node import Node
-from halabctl.chapter_choice import pick
+from halabctl.chapter_choice import select_range
 from halabctl.checker import runner
 from halabctl.cli.lab_host_entry import as_owner
 from tests.live import hand_ins
@@ -31,7 +31,7 @@ from tests.live.livelab import Live, finish, labs, newest, owners_folder
 from tests.mutants import at_stage, everywhere, stop_in_turn
 from tests.sampling import sample
 
-CHAPTERS = pick(None, "05")
+CHAPTERS = select_range(None, "05")
 
 
 @pytest.fixture(scope="module")

@@ -49,7 +49,7 @@ def test_chapter_01_prints_what_is_committed(live):
 
 
 def test_chapters_01_to_05_print_what_is_committed(live: Live) -> None:
-    prints_what_is_committed(live, *chapter_choice.pick(None, "05"))
+    prints_what_is_committed(live, *chapter_choice.select_range(None, "05"))
 
 
 def prints_what_is_committed(live: Live, *names: str) -> None:
@@ -69,7 +69,7 @@ def test_one_later_chapter_prints_what_is_committed_and_its_checks_notice_a_muta
     (stage,) = sample(["06", "07"], 1)
     if stage == "07":
         live.within(lambda: as_after_chapter_06(live.lab))
-    prints_what_is_committed(live, *chapter_choice.pick(stage, stage))
+    prints_what_is_committed(live, *chapter_choice.select_range(stage, stage))
     command = [sys.executable, "-m", "tests.mutants", *sample(at_stage(stage), 1)]
     done = live.halab("exec", "--root", "--", *command, timeout=900)
     assert done.ok, done.stdout + done.stderr
@@ -82,7 +82,7 @@ def as_after_chapter_06(lab: Lab) -> None:
     """
     for name in ("watch", "threshold", "token"):
         _, _, commands = exercises.find(name).solution.partition("\n")  # after `%%node pacemaker01`
-        lab.nodes[0].check_output(_cell_scripts.script(lab, commands))
+        lab.nodes[0].check_output(_cell_scripts.make_host_script(lab, commands))
     first = lab.nodes[0]
     serving = first.check_output("crm_resource --locate --quiet --resource WebSite").strip()
     if serving != first.name:

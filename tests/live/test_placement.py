@@ -7,7 +7,7 @@ from lxml import etree
 
 from halab.core.errors import StudentError
 from halab.course import exercises
-from halab.desk._node_cells import on_shadow
+from halab.desk._node_cells import wrap_for_shadow_cib
 from halab.our_checks.ch16_placement import chapter_16, grading, losses
 from halab.our_checks.ch16_placement.puzzles import AUDIT, PUZZLES
 from tests.live.livelab import labs
@@ -28,7 +28,7 @@ def live():
 def verdict(live, name, commands):
     def attempt():
         chapter_16.before_try(live.lab, name)
-        live.lab[1].check_output("bash -c %s", on_shadow(name, commands), timeout=90)
+        live.lab[1].check_output("bash -c %s", wrap_for_shadow_cib(name, commands), timeout=90)
         try:
             grading.require_solved(live.lab, name)
         except StudentError as error:

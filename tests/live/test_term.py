@@ -75,7 +75,7 @@ def test_editions_submit_preview_grades_a_latecomer_an_override_and_the_workshee
 @pytest.mark.slow
 def test_three_weeks_with_a_team_a_latecomer_and_a_bonus(new_lab, tmp_path):
     live, sheet, out = new_lab(), tmp_path / "worksheet.csv", tmp_path / "results"
-    one, two, three = chapter_choice.pick("01", "03")
+    one, two, three = chapter_choice.select_range("01", "03")
     head = "Identifier,Full name,Email address,Group,Grade,Maximum grade,Feedback comments\n"
 
     def week(number, uploads, *options):

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import halab
-from halab.desk._node_cells import on_shadow
+from halab.desk._node_cells import wrap_for_shadow_cib
 from tests.mutants import alternative, mutant
 
 STAGE = "16"
@@ -22,7 +22,7 @@ def answered(lab, name, commands):
     tools = halab.tools("16-placement")
     right = lab[1].get(tools.SHADOW.format(name))
     tools.before_try(lab, name)
-    lab[1].check_output("bash -c %s", on_shadow(name, commands))
+    lab[1].check_output("bash -c %s", wrap_for_shadow_cib(name, commands))
     yield
     lab[1].put(right, tools.SHADOW.format(name))
 

@@ -8,7 +8,7 @@ import psutil
 
 from halab.core.timeouts import eventually
 from halab.host import cgroup_tree, saved_clusters
-from halabctl.file_trees import mount_points
+from halabctl.file_trees import read_mount_points
 from tests.live.livelab import Live
 
 #: The beginnings of the names of temporary folders: ours, those of Python, those of mmdebstrap.
@@ -79,7 +79,7 @@ def nothing_is_left(live: Live, before: set[str]) -> None:
 def traces(live: Live) -> set[str]:
     """What the machine has now of everything that a lab could leave behind, one text for each."""
     found = {f"interface {name}" for name in psutil.net_if_addrs()}
-    found |= {f"mount {point}" for point in mount_points()}
+    found |= {f"mount {point}" for point in read_mount_points()}
     found |= {f"cgroup {path}" for path in cgroup_tree.folders(live.name) if path.exists()}
     found |= {f"file {path}" for path in live.settings.state.glob(f"*{live.name}*")}
     for top in (Path("/tmp"), Path("/var/tmp")):

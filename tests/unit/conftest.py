@@ -80,9 +80,11 @@ def the_checkout_is_read_once() -> Iterator[None]:
             manifests, "_read_raw_manifests", once_for_ours(manifests._read_raw_manifests)
         )
         patch.setattr(notebook_file, "load", once_for_ours(notebook_file.load))
-        patch.setattr(course_digest, "_of_file", once_for_ours(course_digest._of_file))
-        files = course_digest.files
-        patch.setattr(course_digest, "files", once_for_ours(lambda folder: list(files(folder))))
+        patch.setattr(course_digest, "_digest_file", once_for_ours(course_digest._digest_file))
+        files = course_digest.walk_files
+        patch.setattr(
+            course_digest, "walk_files", once_for_ours(lambda folder: list(files(folder)))
+        )
         yield
 
 

@@ -88,9 +88,9 @@ def test_the_command_for_the_second_lab_gives_one_that_can_run_the_chapter(monke
 
 
 def test_a_run_gives_it_a_lab_of_its_own_and_runs_nothing_beside_it():
-    _, branch = branching.split(chapter_choice.pick("14", "15"), Settings())
+    _, branch = branching.split(chapter_choice.select_range("14", "15"), Settings())
     assert (branch.settings, branch.alone) == ({"engine": "vm", "nodes": 2, "disks": True}, True)
-    assert chapter_choice.up_to(NAME) == [chapters.path(NAME)]
+    assert chapter_choice.list_notebooks_up_to(NAME) == [chapters.path(NAME)]
 
 
 @pytest.mark.parametrize("wrong", ['nodes = "2"', "nodes = true", "disks = 1", "engine = 1"])

@@ -122,7 +122,7 @@ def _read_settings() -> dict[str, object]:
 @cache
 def _digest_installation() -> str:
     """Return a digest of what decides a grade here: halab, chapters, checks and the image."""
-    own_files = course_digest.of_own_files()
+    own_files = course_digest.digest_teacher_files()
     digest = hashlib.sha256(f"{version('halab')} {digest_course()} {own_files}".encode())
     for package in PACKAGES:
         for path in sorted(package.rglob("*.py")):

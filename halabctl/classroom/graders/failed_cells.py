@@ -83,7 +83,7 @@ def _describe_error(cell: NotebookNode) -> str:
         return shorten(last_lines)
     for output in outputs:
         if output.get("output_type") == "error":
-            error = cell_ends.removed(f"{output.get('ename')}: {output.get('evalue')}")
+            error = cell_ends.remove_quotes(f"{output.get('ename')}: {output.get('evalue')}")
             return f"{shorten(last_lines)}\n{shorten(error)}".strip()
     # IPython reports a wrong `%%` line only on stderr.
     if "%%" in cell.source and [output.get("name") for output in outputs] == ["stderr"]:

@@ -79,7 +79,9 @@ def begin_in_new_lab(lab: GradingLab, chapter: str) -> None:
 
 def reset_and_confine(lab: GradingLab, chapter: str) -> None:
     """Bring a lab in which no hand-in has run to the start of a chapter. Raises LabError."""
-    if lab.run("reset", chapter, limit=COMMAND_SECONDS * len(chapter_choice.up_to(chapter))):
+    if lab.run(
+        "reset", chapter, limit=COMMAND_SECONDS * len(chapter_choice.list_notebooks_up_to(chapter))
+    ):
         raise LabError(f"the lab did not reach the start of {chapter}: {lab.last_output}")
     sandbox.confine(lab.host)
 

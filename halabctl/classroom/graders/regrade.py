@@ -43,7 +43,7 @@ def regrade(
         why = f"the evidence of {outcome.student} cannot be read: {error}"
         raise LabError(why, fix="grade the hand-ins again without --regrade") from None
     checks = job.checks if checks is None else checks
-    own_course = course_digest.of_own_files()
+    own_course = course_digest.digest_teacher_files()
     update = {"checks": checks, "course": present_course(), "own_course": own_course}
     job = job.model_copy(update=update)
     report = before.report

@@ -61,7 +61,7 @@ class SecondPass:
         """
         self.passed, host = passed, self.first.host
         if self.required and host.settings.capabilities.shares_kernel:
-            name = snapshots.make_name(chapter_choice.up_to(self.chapter)[:-1])
+            name = snapshots.make_name(chapter_choice.list_notebooks_up_to(self.chapter)[:-1])
             with suppress(HalabError):
                 Client(host.paths.broker).ask("keep_disks", name=name)
                 self.snapshot = host.paths.snapshots / name

@@ -42,7 +42,7 @@ def main(link: socket.socket, folder: Path) -> None:
     if asked.get("nbgrader"):
         env[batch_runs.NBGRADER] = "1"
     if hidden := not usable or temporary_mount(Path(asked["cwd"])):
-        env[hidden_folder.VARIABLE] = asked["cwd"]
+        env[hidden_folder.FOLDER_VARIABLE] = asked["cwd"]
         asked["more"].append(f"--ext={hidden_folder.__name__}")
     kernel = psutil.Popen(
         [sys.executable, "-m", "ipykernel_launcher", "-f", folder / "kernel.json", *asked["more"]],

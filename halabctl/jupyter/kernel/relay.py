@@ -127,7 +127,7 @@ def _start(stack: ExitStack, request: bytes) -> socket.socket:
         link.sendall(request)
         answer = link.recv(1)
         if answer == ELSEWHERE:
-            print(hidden_folder.notice(json.loads(request)["cwd"]), file=sys.stderr)
+            print(hidden_folder.make_notice(json.loads(request)["cwd"]), file=sys.stderr)
         if answer in (READY, ELSEWHERE):
             return link
     except TimeoutError:

@@ -106,7 +106,7 @@ def _made_by_present_code(host: Host) -> list[Path]:
     update; so the disks that it makes then have a name that promises too much.
     """
     started = host.paths.host_record.stat().st_mtime  # each start writes this record
-    code = [path for package in PACKAGES for path in course_digest.files(package)]
+    code = [path for package in PACKAGES for path in course_digest.walk_files(package)]
     if any(started < path.stat().st_mtime <= time.time() for path in code):
         return []
     kept = sorted(host.paths.snapshots.glob("*"))

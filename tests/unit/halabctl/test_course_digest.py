@@ -200,9 +200,9 @@ def test_a_teachers_file_counts_only_for_grades_that_it_can_affect(
     shutil.copy(folder / "50-motd.ipynb", folder / "51-next.ipynb")
     (folder / "incidents").mkdir(exist_ok=True)
     monkeypatch.setenv("HALAB_COURSE", str(folder))
-    before = course_digest.of_own_files()
+    before = course_digest.digest_teacher_files()
     (folder / name).write_text(text)
-    after = course_digest.of_own_files()
+    after = course_digest.digest_teacher_files()
     changed = [chapter[:2] for chapter in after if after[chapter] != before.get(chapter)]
     assert " ".join(changed) == affected
 

@@ -304,7 +304,7 @@ def test_a_teachers_chapter_keeps_its_record_its_code_and_its_checks(course, tmp
     record = manifests.read_all()["50-banner"]
     given = tomllib.loads((course / "50-banner.toml").read_text())
     assert given.items() <= record.model_dump(mode="json").items()
-    assert [path.stem for path in chapter_choice.up_to("50-banner")] == [
+    assert [path.stem for path in chapter_choice.list_notebooks_up_to("50-banner")] == [
         "01-environment",
         "50-banner",
     ]

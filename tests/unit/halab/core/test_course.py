@@ -32,15 +32,28 @@ def add(tmp_path, monkeypatch):
 
 def test_a_teachers_chapter_builds_on_the_one_it_names_and_runs_only_if_asked_for(add):
     add('after = "02-corosync"')
-    assert [path.stem[:2] for path in chapter_choice.up_to("50")] == ["01", "02", "50"]
-    assert chapter_choice.pick(None, None)[-1] == "07-fencing"
-    assert chapter_choice.pick("50", None) == ["50-toy"] == chapter_choice.pick(None, "50")[-1:]
+    assert [path.stem[:2] for path in chapter_choice.list_notebooks_up_to("50")] == [
+        "01",
+        "02",
+        "50",
+    ]
+    assert chapter_choice.select_range(None, None)[-1] == "07-fencing"
+    assert (
+        chapter_choice.select_range("50", None)
+        == ["50-toy"]
+        == chapter_choice.select_range(None, "50")[-1:]
+    )
 
 
 def test_a_chapter_that_we_add_does_not_change_where_a_teachers_chapters_start(add):
     add("")
     add("", "51-next")
-    assert [path.stem[:2] for path in chapter_choice.up_to("51")][-4:] == ["07", "13", "50", "51"]
+    assert [path.stem[:2] for path in chapter_choice.list_notebooks_up_to("51")][-4:] == [
+        "07",
+        "13",
+        "50",
+        "51",
+    ]
 
 
 def test_its_record_reaches_every_table(add, settings):

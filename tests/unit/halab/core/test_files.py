@@ -12,7 +12,7 @@ from halab.core.files import open_file, read_config, read_text, refuse_untrusted
 from halab.core.locks import is_held, lock_or_refuse, lock_or_wait
 from halab.core.settings import Settings, load
 from halabctl import file_trees
-from halabctl.file_trees import mounts_below, remove_tree
+from halabctl.file_trees import list_mounts_below, remove_tree
 from tests.needs import needs_mounts
 
 ROOT = pytest.mark.skipif(os.geteuid() != 0, reason="needs root: a file is given to another user")
@@ -299,7 +299,7 @@ def test_removing_a_folder_never_removes_files_behind_a_mount(name: str, tmp_pat
 def test_a_folder_with_a_mount_that_stays_is_left_alone(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(file_trees, "mounts_below", lambda folder: [folder / "proc"])
+    monkeypatch.setattr(file_trees, "list_mounts_below", lambda folder: [folder / "proc"])
     monkeypatch.setattr(file_trees.subprocess, "run", lambda *a, **k: None)
     (tmp_path / "tree").mkdir()
     with pytest.raises(HalabError, match=r"tree/proc is still mounted"):
@@ -316,7 +316,7 @@ def test_a_link_is_removed_and_its_target_stays(tmp_path: Path) -> None:
 
 
 def test_mount_points_are_listed_deepest_first() -> None:
-    points = mounts_below(Path("/"))
+    points = list_mounts_below(Path("/"))
     assert Path("/") in points
     assert points.index(Path("/proc")) < points.index(Path("/"))
 

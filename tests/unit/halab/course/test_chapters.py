@@ -44,13 +44,13 @@ def test_chapters_are_the_numbered_notebooks_in_order() -> None:
 def test_chapters_are_picked_by_name_or_number(
     first: str | None, last: str | None, chosen: list[str]
 ) -> None:
-    assert chapter_choice.pick(first, last) == chosen
+    assert chapter_choice.select_range(first, last) == chosen
 
 
 @pytest.mark.parametrize("which", ["9", "corosync", "scratch", ""])
 def test_an_unknown_chapter_is_refused_with_the_list_of_chapters(which: str) -> None:
     with pytest.raises(UsageError, match="01-environment, 02-corosync, 03-pacemaker") as refused:
-        chapter_choice.pick(which, None)
+        chapter_choice.select_range(which, None)
     assert str(refused.value).startswith(f'unknown chapter "{which}"')
 
 
@@ -61,7 +61,7 @@ def test_an_unknown_chapter_is_refused_with_a_guess() -> None:
 
 def test_a_range_that_is_the_wrong_way_round_is_refused() -> None:
     with pytest.raises(UsageError, match="--from 03 is a later chapter than --to 01"):
-        chapter_choice.pick("03", "01")
+        chapter_choice.select_range("03", "01")
 
 
 def test_two_nodes_are_too_few_for_a_chapter_in_which_one_dies(monkeypatch) -> None:
@@ -112,9 +112,9 @@ def test_an_installed_package_runs_no_chapters_where_others_may_put_modules(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(chapter_choice, "ROOT", tmp_path)
-    chapter_choice.refuse_strangers_folder()
+    chapter_choice.refuse_untrusted_working_directory()
     monkeypatch.setattr(chapter_choice, "IN_CHECKOUT", False)
-    chapter_choice.refuse_strangers_folder()
+    chapter_choice.refuse_untrusted_working_directory()
     tmp_path.chmod(0o1777)
     with pytest.raises(UsageError, match="working directory: other users may write to"):
-        chapter_choice.refuse_strangers_folder()
+        chapter_choice.refuse_untrusted_working_directory()

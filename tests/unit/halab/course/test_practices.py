@@ -40,7 +40,7 @@ def lab(settings, monkeypatch):
 def test_the_solution_is_shown_after_a_run_of_the_cell(one, lab, capsys):
     with pytest.raises(UsageError, match="run that cell"):
         checking.solution(one.name)
-    magics.LabMagics()._try(lab, Namespace(exercise=one.name, keep=False), print)
+    magics.LabMagics()._begin_try(lab, Namespace(exercise=one.name, keep=False), print)
     checking.solution(one.name)
     assert one.solution in capsys.readouterr().out
 
@@ -52,7 +52,7 @@ def test_a_check_says_that_there_is_none(one, lab, capsys):
 
 def test_a_blank_one_does_not_stop_a_student_who_runs_all_cells(cell, monkeypatch, capsys):
     monkeypatch.setattr(questions, "is_interactive", lambda: True)
-    exec("".join(_blank_cells.Unanswered()(cell.source.splitlines(keepends=True))))
+    exec("".join(_blank_cells.BlankCellTransformer()(cell.source.splitlines(keepends=True))))
     assert "You may skip it" in capsys.readouterr().out
 
 

@@ -144,7 +144,7 @@ def test_every_chapter_but_the_first_calls_begin() -> None:
 
 
 def test_each_chapter_has_a_result_that_the_next_one_needs() -> None:
-    assert len(prerequisites.PREREQUISITES) == len(chapter_choice.pick(None, None))
+    assert len(prerequisites.PREREQUISITES) == len(chapter_choice.select_range(None, None))
 
 
 @pytest.mark.parametrize(

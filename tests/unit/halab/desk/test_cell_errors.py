@@ -10,7 +10,7 @@ from halab.desk import cell_errors
 @pytest.fixture
 def shell() -> InteractiveShell:
     shell = InteractiveShell()
-    cell_errors.explain(shell)
+    cell_errors.install(shell)
     return shell
 
 
@@ -27,7 +27,7 @@ def test_a_name_of_an_earlier_cell_is_explained(
     shell: InteractiveShell, capsys: pytest.CaptureFixture[str], name: str
 ) -> None:
     assert isinstance(shell.run_cell(f"print({name}.x)").error_in_exec, NameError)
-    said = cell_errors.FORGOTTEN if name == "first" else cell_errors._NOT_CONNECTED
+    said = cell_errors.NOT_DEFINED_YET if name == "first" else cell_errors._NOT_CONNECTED
     assert capsys.readouterr().out.strip() == said.format(name=name)
 
 

@@ -55,14 +55,14 @@ def test_the_words_do_not_depend_on_where_resources_run() -> None:
     for web, address in ((0, 1), (1, 0)):
         resources = {"WebSite": (lab[web].name,), "ClusterIP": (lab[address].name,)}
         seen = status(online=STATUS.online, dc=lab[web].name, resources=resources)
-        text = repr(cluster_drawing.cluster(lab, seen))
+        text = repr(cluster_drawing.draw_cluster(lab, seen))
         sentences.add(text.replace("pacemaker01", "X").replace("pacemaker02", "X"))
     assert len(sentences) == 1
 
 
 @pytest.mark.parametrize("count", [2, 16])
 def test_no_label_covers_another(count: int) -> None:
-    picture = cluster_drawing.cluster(Lab(["running"] * count, [HELD] * count), STATUS)
+    picture = cluster_drawing.draw_cluster(Lab(["running"] * count, [HELD] * count), STATUS)
     for figure in (picture.wide, picture.narrow):
         assert not faults(figure)
 
@@ -71,14 +71,14 @@ def test_a_narrow_node_shortens_its_labels() -> None:
     long = status(
         online=STATUS.online, dc=None, resources={"a-resource-with-a-long-name": ("pacemaker01",)}
     )
-    picture = cluster_drawing.cluster(Lab(["running"] * 3, [HELD, NOT, NOT]), long)
+    picture = cluster_drawing.draw_cluster(Lab(["running"] * 3, [HELD, NOT, NOT]), long)
     assert {"a-resource-with-a-long-name", "holds 192.168.100.100"} <= words(picture.wide)
     assert "virtual IP" in words(picture.narrow)
     assert not faults(picture.narrow)
 
 
 def drawn(file, lab):
-    return cluster_drawing.cluster(lab, parse_status((CAPTURED / "trixie" / file).read_text()))
+    return cluster_drawing.draw_cluster(lab, parse_status((CAPTURED / "trixie" / file).read_text()))
 
 
 def fills(figure):
@@ -116,6 +116,6 @@ def test_a_narrow_picture_keeps_roles_and_addresses_apart():
 
 def test_a_node_that_may_run_nothing_is_not_called_online():
     seen = replace(STATUS, standby=("pacemaker01",), maintenance=("pacemaker02",))
-    picture = cluster_drawing.cluster(Lab(["running"] * 2, [NOT] * 2), seen)
+    picture = cluster_drawing.draw_cluster(Lab(["running"] * 2, [NOT] * 2), seen)
     assert repr(picture).startswith("2 nodes: 1 in standby, 1 in maintenance.")
     assert not faults(picture.narrow)

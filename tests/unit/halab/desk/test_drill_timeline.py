@@ -30,17 +30,17 @@ def history() -> History:
 
 
 def test_a_node_holds_the_address_for_stretches_of_time() -> None:
-    assert list(drill_timeline._stretches(LOOKS, A)) == [
+    assert list(drill_timeline._split_into_stretches(LOOKS, A)) == [
         (0, 2, HELD, False),
         (2, 3, HELD, True),
         (3, 3, UNKNOWN, False),
     ]
-    assert list(drill_timeline._stretches(LOOKS, B)) == [
+    assert list(drill_timeline._split_into_stretches(LOOKS, B)) == [
         (0, 2, NOT, False),
         (2, 3, HELD, True),
         (3, 3, HELD, False),
     ]
-    assert list(drill_timeline._stretches([], A)) == []
+    assert list(drill_timeline._split_into_stretches([], A)) == []
 
 
 def test_the_picture_names_nodes_marks_gap_and_double(history: History) -> None:
@@ -85,7 +85,7 @@ def test_no_label_covers_another(history: History, end: float) -> None:
     """Also where many things happen at the same time, or at the end."""
     journals(history).samples.append(Sample(end - 0.1, end, B))
     history.marks += [(0.5, "another fault"), (end - 0.1, "undone"), (end, "the power is back")]
-    history.events += [Event(2.15, B, kind) for kind in drill_timeline.EVENTS]
+    history.events += [Event(2.15, B, kind) for kind in drill_timeline.EVENT_LABELS]
     picture = figures.timeline(history)
     for figure in (picture.wide, picture.narrow):
         assert not faults(figure)
@@ -104,4 +104,6 @@ def test_the_start_of_a_fence_device_is_no_takeover(history):
         Event(2.2, B, "fenced", A),
         Event(2.3, B, "starting", "ClusterIP"),
     ]
-    assert [mark.at for mark in drill_timeline._marks(history) if mark.text == "start"] == [2.3]
+    assert [mark.at for mark in drill_timeline._list_marks(history) if mark.text == "start"] == [
+        2.3
+    ]

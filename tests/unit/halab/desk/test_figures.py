@@ -47,5 +47,5 @@ def test_the_status_comes_from_a_node_with_dc_and_quorum(
         ([broken, off], None),
     ):
         nodes: Any = lab
-        drawn: Any = figures.cluster_status(nodes)
+        drawn: Any = figures.read_cluster_status(nodes)
         assert drawn is seen

@@ -14,7 +14,7 @@ from halab.course import exercises, questions
 from halab.course.notebook_file import STUB
 from halab.course.own_answers import FETCHED
 from halab.desk import magics
-from halab.desk._file_cells import fetch, filled, for_this_cluster
+from halab.desk._file_cells import adapt_corosync_conf, fetch, fill_in_variables
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ from halab.desk._file_cells import fetch, filled, for_this_cluster
     ],
 )
 def test_only_the_variables_of_the_course_are_filled_in(text, written):
-    assert filled(text, {"PREFIX": "10.0.0"}) == (written or text)
+    assert fill_in_variables(text, {"PREFIX": "10.0.0"}) == (written or text)
 
 
 NAMES = {"PREFIX": "10.0.0", "VIP": "10.0.0.100"}
@@ -44,7 +44,7 @@ def run(monkeypatch):
         node=lambda _: node, settings=SimpleNamespace(names=NAMES, paths=0, node_name="pacemaker")
     )
     monkeypatch.setattr(magics.LabMagics, "_lab", lambda _: lab)
-    monkeypatch.setattr(magics.LabMagics, "_try", lambda *_: nullcontext())
+    monkeypatch.setattr(magics.LabMagics, "_begin_try", lambda *_: nullcontext())
 
     def run(code):
         made = []
@@ -120,7 +120,7 @@ def test_an_exercise_keeps_the_name_of_the_cluster(run, monkeypatch, tmp_path, c
 
     file = tmp_path / "corosync.conf"
     file.write_text("totem {\n  cluster_name: halab\n}\n")
-    monkeypatch.setattr(magics.LabMagics, "_try", begin)
+    monkeypatch.setattr(magics.LabMagics, "_begin_try", begin)
     monkeypatch.setattr(
         magics.saved_clusters, "grading_lab_mark", lambda _: file if graded else tmp_path / "no"
     )
@@ -147,7 +147,7 @@ def written(monkeypatch, tmp_path):
     def written(present, running, answer, graded=False):
         (tmp_path / "corosync.conf").write_text(present)
         monkeypatch.setattr(corosync, "ask", lambda *_: RUNNING + running)
-        return for_this_cluster(ThisMachine(), str(tmp_path / "corosync.conf"), answer, graded)
+        return adapt_corosync_conf(ThisMachine(), str(tmp_path / "corosync.conf"), answer, graded)
 
     return written
 
@@ -198,4 +198,4 @@ def test_an_unusual_subnet_is_fetched_as_a_variable(prefix, shown):
     node = SimpleNamespace(run=lambda *_: SimpleNamespace(ok=True, stdout=text))
     cell = fetch(node, "/file", names)
     assert cell == text.replace(prefix, shown, 1)
-    assert filled(cell, names) == text
+    assert fill_in_variables(cell, names) == text

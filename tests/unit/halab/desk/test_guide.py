@@ -32,8 +32,8 @@ class Student:
         """Start a new kernel, and return what its first cell says."""
         exercises.this_kernel.chapter = chapter
         self.shell = InteractiveShell(user_ns={"lab": self.lab, "CommandFailed": CommandFailed})
-        _guide.watch(self.shell)
-        cell_errors.explain(self.shell)
+        _guide.install(self.shell)
+        cell_errors.install(self.shell)
         self.runs(outlines.read(chapter).first_cells[-1].cell, "'''\nlab = halab.begin()''';")
         return self.told
 
@@ -139,7 +139,7 @@ def test_starting_over_has_only_its_own_question_and_moves_the_bookmark(student)
 def test_an_old_demonstration_says_so(student, capsys):
     student.is_at(FIVE, "05-17")
     student.opens(TWO)
-    cell_errors.explain(student.shell)  # as `%load_ext` does after the kernel's start
+    cell_errors.install(student.shell)  # as `%load_ext` does after the kernel's start
     student.runs("02-26", "raise CommandFailed('no')")
     assert capsys.readouterr().out.count(_directions.OUTDATED) == 1
 

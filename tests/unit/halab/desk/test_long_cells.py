@@ -66,15 +66,17 @@ def test_a_console_counts_lines(run):
     [("cat <<EOF", "it's", "EOF"), ("echo '", "a", "# '"), ("if true; then", "# a", "ls; fi")],
 )
 def test_bash_is_not_asked_about_each_line(monkeypatch, start, line, end):
-    asked, plain = [], _console_cells.missing_end
-    monkeypatch.setattr(_console_cells, "missing_end", lambda text: asked.append(1) or plain(text))
+    asked, plain = [], _console_cells.describe_missing_end
+    monkeypatch.setattr(
+        _console_cells, "describe_missing_end", lambda text: asked.append(1) or plain(text)
+    )
     command = "\n".join([start, *[line] * 1000, end])
-    assert _console_cells.console_commands("# a\n\n" * 1000 + f"{command}\nls") == [command, "ls"]
+    assert _console_cells.split_commands("# a\n\n" * 1000 + f"{command}\nls") == [command, "ls"]
     assert len(asked) == 3
 
 
 def test_a_long_line_is_typed_in_pieces_and_keeps_its_effect():
-    typed = _long_cells.for_terminal("text=" + "\u00e4" * 3000)
+    typed = _long_cells.wrap_for_terminal("text=" + "\u00e4" * 3000)
     assert max(map(len, typed.splitlines())) < 200
     printed = subprocess.check_output(["bash", "-c", f"{typed}; printf %s $text"])
     assert printed.decode() == "\u00e4" * 3000

@@ -60,7 +60,7 @@ def test_a_blank_exercise_says_so(shell: InteractiveShell, cell: str) -> None:
 
 
 def test_a_cell_gets_the_labs_addresses_as_variables(lab: Lab) -> None:
-    line = _cell_scripts.variables(lab) + 'echo "$BRIDGE $GATEWAY $SUBNET $OUTSIDE $VIP"'
+    line = _cell_scripts.format_variables(lab) + 'echo "$BRIDGE $GATEWAY $SUBNET $OUTSIDE $VIP"'
     out = subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=True).stdout
     assert out == "ubuntu_br 192.168.100.1 192.168.100.0/24 203.0.113.10 192.168.100.100\n"
 
@@ -68,7 +68,10 @@ def test_a_cell_gets_the_labs_addresses_as_variables(lab: Lab) -> None:
 def test_a_cell_stops_at_its_first_failing_line_with_both_streams_in_order(lab: Lab) -> None:
     cell = "echo one\necho two >&2\nfalse\necho never"
     done = subprocess.run(
-        ["bash", "-c", _cell_scripts.script(lab, cell)], capture_output=True, text=True, check=False
+        ["bash", "-c", _cell_scripts.make_host_script(lab, cell)],
+        capture_output=True,
+        text=True,
+        check=False,
     )
     assert (done.returncode, done.stdout, done.stderr) == (1, "one\ntwo\n", "")
 
@@ -82,7 +85,7 @@ def test_a_cell_stops_at_its_first_failing_line_with_both_streams_in_order(lab: 
     ],
 )
 def test_a_cell_gets_no_input_and_may_be_pasted(lab: Lab, cell: str, printed: str) -> None:
-    command = ["bash", "-c", _cell_scripts.script(lab, cell)]
+    command = ["bash", "-c", _cell_scripts.make_host_script(lab, cell)]
     assert subprocess.check_output(command, text=True, timeout=10) == printed
 
 
@@ -124,37 +127,37 @@ def test_the_middle_of_a_very_long_output_is_left_out_and_a_file_has_all(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     _cell_output.show(Result("host", "", 0, "a" + "x" * 50_000_000 + "z", ""), False)
-    assert Path(_cell_output.WHOLE).stat().st_size == 50_000_002
+    assert Path(_cell_output.LONG_OUTPUT_FILE).stat().st_size == 50_000_002
     printed = capsys.readouterr().out
     assert len(printed) < 101_000 and printed[0] == "a" and printed[-2] == "z"
     assert "[49900002 characters are left out" in printed
 
 
 def test_output_is_shown_without_colours(capsys: pytest.CaptureFixture[str]) -> None:
-    _cell_output.show(Result("n", "c", 0, "\x1b[32mINFO\x1b[0m: moved\n\n", ""), fails=False)
+    _cell_output.show(Result("n", "c", 0, "\x1b[32mINFO\x1b[0m: moved\n\n", ""), must_fail=False)
     assert capsys.readouterr().out == "INFO: moved\n"
 
 
 def test_a_failure_shows_its_output_and_raises(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(CommandFailed, match="exit status 8"):
-        _cell_output.show(Result("n", "c", 8, "parse error", ""), fails=False)
+        _cell_output.show(Result("n", "c", 8, "parse error", ""), must_fail=False)
     assert capsys.readouterr().out == "parse error\n"
 
 
 def test_an_expected_failure_is_shown_with_its_exit_status(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    _cell_output.show(Result("n", "c", 8, "parse error\n", ""), fails=True)
+    _cell_output.show(Result("n", "c", 8, "parse error\n", ""), must_fail=True)
     assert capsys.readouterr().out == "parse error\n[exit status 8]\n"
 
 
 def test_a_success_instead_of_an_expected_failure_is_an_error() -> None:
     with pytest.raises(CommandFailed, match="the command succeeded, but --fails"):
-        _cell_output.show(Result("n", "c", 0, "", ""), fails=True)
+        _cell_output.show(Result("n", "c", 0, "", ""), must_fail=True)
 
 
 def test_a_line_that_ends_in_a_backslash_continues() -> None:
-    assert _console_cells.console_commands("echo one \\\n two\nthree") == [
+    assert _console_cells.split_commands("echo one \\\n two\nthree") == [
         "echo one \\\n two",
         "three",
     ]
@@ -162,7 +165,7 @@ def test_a_line_that_ends_in_a_backslash_continues() -> None:
 
 @pytest.mark.parametrize("start", ["cat > f <<EOF", "cat > f <<'EOF'", "cat > f << EOF"])
 def test_a_here_document_is_one_command(start: str) -> None:
-    assert _console_cells.console_commands(f"{start}\na b\nEOF\nreboot") == [
+    assert _console_cells.split_commands(f"{start}\na b\nEOF\nreboot") == [
         f"{start}\na b\nEOF",
         "reboot",
     ]
@@ -178,7 +181,7 @@ def test_a_here_document_is_one_command(start: str) -> None:
     ],
 )
 def test_a_command_of_several_lines_is_typed_at_once(command: str) -> None:
-    assert _console_cells.console_commands(f"ls\n{command}\nls") == ["ls", command, "ls"]
+    assert _console_cells.split_commands(f"ls\n{command}\nls") == ["ls", command, "ls"]
 
 
 def test_a_command_without_an_end_is_not_typed(lab: Lab) -> None:
@@ -187,19 +190,19 @@ def test_a_command_without_an_end_is_not_typed(lab: Lab) -> None:
 
 
 def test_an_unfinished_here_document_is_one_command() -> None:
-    assert _console_cells.console_commands("cat <<EOF\na") == ["cat <<EOF\na"]
+    assert _console_cells.split_commands("cat <<EOF\na") == ["cat <<EOF\na"]
 
 
 def test_comments_and_empty_lines_are_not_typed_on_a_console() -> None:
     cell = "### BEGIN SOLUTION\nhostname\n\n### END SOLUTION"
-    assert _console_cells.console_commands(cell) == ["hostname"]
+    assert _console_cells.split_commands(cell) == ["hostname"]
 
 
 @PROPERTY
 @given(damaged("cat > /etc/hosts <<'END'\na \\\nEND\n# comment\necho $VIP\n"))
 def test_any_cell_has_commands_and_a_script(cell: str) -> None:
-    assert "" not in _console_cells.console_commands(cell)
-    assert _cell_scripts.script(Lab(Settings()), cell)
+    assert "" not in _console_cells.split_commands(cell)
+    assert _cell_scripts.make_host_script(Lab(Settings()), cell)
 
 
 def test_a_batch_run_passes_over_a_blank_diagnosis_but_no_other_exercise(shell, capsys):
@@ -234,15 +237,15 @@ def test_in_a_log_the_error_has_the_last_lines(monkeypatch, status, fails, perso
 def test_a_long_output_keeps_a_file_that_the_student_has_changed(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for letter in "ab":
-        _cell_output._shortened(letter * 200_000)
-    Path(_cell_output.WHOLE).write_text("my note")
-    _cell_output._shortened("c" * 200_000)
+        _cell_output._shorten_and_save(letter * 200_000)
+    Path(_cell_output.LONG_OUTPUT_FILE).write_text("my note")
+    _cell_output._shorten_and_save("c" * 200_000)
     assert [path.read_text() for path in tmp_path.glob("*-old-*")] == ["my note"]
 
 
 @pytest.mark.parametrize("flood", ["yes", "cat /dev/zero"])
 @pytest.mark.parametrize("stream", [1, 2])
-@pytest.mark.parametrize("wrap", [_cell_scripts.script, _console_cells.as_typed])
+@pytest.mark.parametrize("wrap", [_cell_scripts.make_host_script, _console_cells.wrap_for_console])
 def test_the_shell_of_a_cell_passes_on_only_the_ends_of_a_flood(lab, flood, stream, wrap):
     cell = f"echo first; {flood} | head -c 30M >&{stream}; sleep 0.5; echo last; (exit 7)"
     done = run_here("bash", "-s", input=wrap(lab, cell).encode(), timeout=30)
@@ -260,5 +263,5 @@ def test_the_output_of_a_node_does_not_grow_without_bounds():
 
 
 def test_a_daemon_does_not_hold_its_cell(lab):
-    script = _cell_scripts.script(lab, "(sleep 20 &> /dev/null &); echo started")
+    script = _cell_scripts.make_host_script(lab, "(sleep 20 &> /dev/null &); echo started")
     assert run_here("bash", "-s", input=script.encode(), timeout=15).stdout == "started\n"

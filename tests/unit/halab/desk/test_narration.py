@@ -4,7 +4,7 @@ import pytest
 from pydantic import TypeAdapter
 
 from halab.core import progress_events
-from halab.desk.narration import as_text, narrated
+from halab.desk.narration import format_timeline, narrate
 from halab.drills.history import History, Sample
 
 
@@ -21,7 +21,7 @@ def terminal(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_steps_go_to_stderr_and_end_with_the_worst_outage(capsys: pytest.CaptureFixture) -> None:
-    with narrated():
+    with narrate():
         progress_events.report_step("crashing pacemaker01")
         assert capsys.readouterr() == ("", "   0 s  crashing pacemaker01\n")
         for gap in (2, 6, 3):
@@ -45,14 +45,14 @@ def test_command_of_a_kernel_shows_steps_only_to_a_person(
 ) -> None:
     for name in ["JPY_PARENT_PID", *variables]:
         monkeypatch.setenv(name, "1")
-    with narrated():
+    with narrate():
         progress_events.report_step("booting the nodes")
     assert ("booting" in capsys.readouterr().err) is shown
 
 
 @pytest.mark.parametrize("width", [50, 80, 200])
 def test_timeline_fits_the_terminal(width: int) -> None:
-    lines = as_text(failover(6), width).splitlines()
+    lines = format_timeline(failover(6), width).splitlines()
     assert max(map(len, lines)) < width
     first, second, gone = lines[:3]
     assert first.rindex("█") == gone.index("x") < gone.rindex("x") == second.index("█")

@@ -41,7 +41,7 @@ NANO = (
     ],
 )
 def test_the_advice_follows_from_what_a_program_wanted(cell, status, output, said):
-    advice = _no_terminal.advice(Result("pacemaker01", cell, status, output, ""), cell)
+    advice = _no_terminal.make_advice(Result("pacemaker01", cell, status, output, ""), cell)
     assert said in advice if said else not advice
 
 
@@ -76,12 +76,12 @@ def test_no_cell_of_the_course_gets_such_advice():
     for chapter in chapters.names():
         for cell in nbformat.read(chapters.path(chapter), as_version=4).cells:
             if cell.source.startswith("%%"):
-                for pattern in (_no_terminal.SILENT, _no_terminal.ENDLESS):
+                for pattern in (_no_terminal.SILENT_COMMAND, _no_terminal.ENDLESS_COMMAND):
                     assert not pattern.search(cell.source), cell.id
 
 
 def on_host(settings, cell):
-    command = ["bash", "-c", _cell_scripts.script(Lab(settings), cell)]
+    command = ["bash", "-c", _cell_scripts.make_host_script(Lab(settings), cell)]
     return subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
 
 

@@ -69,9 +69,11 @@ def cells(settings, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(Ssh, "open_channel", lambda ssh, deadline: Channel(ssh.node.name))
     monkeypatch.setattr(magics, "current", lambda: lab)
-    monkeypatch.setattr(_node_cells, "running", lambda lab: lab.nodes)
-    monkeypatch.setattr(_node_cells, "_installs", lambda node, limit: False)
-    monkeypatch.setattr(_node_cells, "FINISH", "echo $ME >> finished")  # not this machine's dpkg
+    monkeypatch.setattr(_node_cells, "list_running", lambda lab: lab.nodes)
+    monkeypatch.setattr(_node_cells, "_is_installing", lambda node, limit: False)
+    monkeypatch.setattr(
+        _node_cells, "FINISH_INSTALLATION", "echo $ME >> finished"
+    )  # not this machine's dpkg
     return magics.LabMagics(None)
 
 
@@ -79,7 +81,7 @@ def cells(settings, monkeypatch, tmp_path):
     ("line", "cell", "printed"),
     [
         ("", "true", ""),
-        ("", f"echo {_cell_output.REPEATED}", ""),
+        ("", f"echo {_cell_output.FENCING_WARNING}", ""),
         ("", "echo a", "--- every node\na\n"),
         ("pacemaker01 pacemaker03", "echo a", "--- pacemaker01, pacemaker03\na\n"),
         ("--fails", "exit 4", "--- every node\n[exit status 4]\n"),
@@ -126,7 +128,7 @@ def test_the_deadline_ends_the_commands_and_shows_their_output(
 
 def test_an_installation_on_any_node_extends_the_deadline(cells, monkeypatch, capsys):
     monkeypatch.setattr(_cell_scripts, "DEADLINE", 0.5)
-    monkeypatch.setattr(_node_cells, "_installs", lambda node, limit: node.number == 3)
+    monkeypatch.setattr(_node_cells, "_is_installing", lambda node, limit: node.number == 3)
     cells.node("pacemaker01", "sleep 2.5; echo installed")
     assert capsys.readouterr().out == "installed\n"
 

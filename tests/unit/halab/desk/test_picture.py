@@ -16,8 +16,8 @@ from halab.desk.picture import (
     NARROW,
     WIDE,
     Picture,
-    plot_area,
-    svg,
+    make_plot_area,
+    make_svg,
 )
 from tests.drawings import faults
 
@@ -29,7 +29,7 @@ def draw(width: int) -> Figure:
         "an address 192.168.100.100": Line2D([], [], color=colours.INK),
         "$a$": Line2D([], [], color=colours.BAD),
     }
-    figure, axes = plot_area(width, 100, 40, key)
+    figure, axes = make_plot_area(width, 100, 40, key)
     axes.plot([0, 1 / 3], [0, 1], color=colours.BAD)
     return figure
 
@@ -56,19 +56,21 @@ def test_the_html_has_a_drawing_for_each_width(picture: Picture) -> None:
 
 
 def test_the_same_drawing_is_the_same_text_without_a_date(picture: Picture) -> None:
-    assert svg(picture.wide) == svg(picture.wide) == svg(Picture(SENTENCE, draw).wide)
-    assert not re.search(r"\b20\d\d-", svg(picture.wide))
+    assert (
+        make_svg(picture.wide) == make_svg(picture.wide) == make_svg(Picture(SENTENCE, draw).wide)
+    )
+    assert not re.search(r"\b20\d\d-", make_svg(picture.wide))
 
 
 def test_numbers_are_shortened_but_no_address(picture: Picture) -> None:
-    text = svg(picture.wide)
+    text = make_svg(picture.wide)
     assert "192.168.100.100" in text
     assert "$a$" in text
     assert not re.search(r"\d\.\d{4}", text)
 
 
 def test_every_colour_changes_in_a_dark_theme(picture: Picture) -> None:
-    text = svg(picture.wide)
+    text = make_svg(picture.wide)
     _, dark = text.split("@media (prefers-color-scheme:dark)")
     for number, colour in enumerate(colours.DARK.values()):
         assert f"--c{number}:{colour};" in dark

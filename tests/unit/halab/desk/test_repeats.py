@@ -31,18 +31,21 @@ def fail(output):
 def test_the_tools_own_error_stays(capsys, output, explained):
     with pytest.raises(CommandFailed) as raised:
         fail(output)
-    assert (_repeats.SENTENCE in str(raised.value)) == explained
+    assert (_repeats.REPEAT_ADVICE in str(raised.value)) == explained
     assert output in capsys.readouterr().out
 
 
 def test_an_answer_gets_the_sentence_only_after_it_has_worked(monkeypatch):
     def fix():
-        with pytest.raises(CommandFailed) as raised, _repeats.of_answer("virsh start one"):
+        with (
+            pytest.raises(CommandFailed) as raised,
+            _repeats.explain_only_real_repeat("virsh start one"),
+        ):
             fail(ACTIVE)
         return raised.value.fix
 
-    monkeypatch.setattr(_repeats, "_ran", set())
+    monkeypatch.setattr(_repeats, "_successful_answers", set())
     assert [fix(), fix()] == ["", ""]
-    with _repeats.of_answer("virsh start one"):
+    with _repeats.explain_only_real_repeat("virsh start one"):
         pass
-    assert [fix(), fix()] == [_repeats.SENTENCE] * 2
+    assert [fix(), fix()] == [_repeats.REPEAT_ADVICE] * 2

@@ -17,11 +17,11 @@ def test_a_reset_is_announced_once(tmp_path: Path, capsys: pytest.CaptureFixture
     record = tmp_path / "last-reset"
     reset(record, "02-corosync", 1000)
     notice = ResetNotice(record)
-    notice.look()
+    notice.print_if_reset()
     assert capsys.readouterr().out == ""
     reset(record, "03-pacemaker", 2000)
-    notice.look()
-    notice.look()
+    notice.print_if_reset()
+    notice.print_if_reset()
     assert capsys.readouterr().out.count("reset to the start of 03-pacemaker") == 1
 
 
@@ -32,5 +32,5 @@ def test_the_end_of_a_lab_is_not_a_reset(
     reset(record, "02-corosync", 1000)
     notice = ResetNotice(record)
     record.unlink()
-    notice.look()
+    notice.print_if_reset()
     assert capsys.readouterr().out == ""

@@ -32,13 +32,13 @@ def cell(configuration, tmp_path, monkeypatch):
     def write(node, new):
         configuration[:] = deepcopy(new)
 
-    monkeypatch.setattr(second_try, "NOTES", tmp_path / "notes")
+    monkeypatch.setattr(second_try, "NOTES_FOLDER", tmp_path / "notes")
     monkeypatch.setattr(cib_edits, "read", lambda node: deepcopy(configuration))
     monkeypatch.setattr(cib_edits, "write", write)
     monkeypatch.setattr(cib_edits, "keep", lambda node, kept: "a file")
-    monkeypatch.setattr(second_try, "_await_end", lambda lab, resources: None)
+    monkeypatch.setattr(second_try, "_wait_until_gone", lambda lab, resources: None)
     lab = SimpleNamespace(nodes=[ThisMachine()])
-    return lambda name, keep=False: second_try._fresh_cib(lab, exercises.find(name), list, keep)
+    return lambda name, keep=False: second_try._begin_cib_try(lab, exercises.find(name), list, keep)
 
 
 def monitor(configuration):
@@ -79,7 +79,7 @@ def test_roles_that_an_undo_removes_are_named_and_so_is_what_stays(cell, configu
     lab = SimpleNamespace(nodes=[ThisMachine()])
     with patch("halab.experiments.undo_experiments.restore"):
         for _ in range(2):  # the second time, there is nothing to tell
-            with second_try.fresh(
+            with second_try.begin_try(
                 lab, exercises.find("viewer"), lambda undo: configuration.find("acls").clear()
             ):
                 pass
@@ -137,13 +137,13 @@ def test_a_constraint_with_a_set_goes_with_its_resource(configuration):
 @pytest.fixture
 def attempt(tmp_path, monkeypatch):
     """Append a line to a file in a try, and return the file."""
-    monkeypatch.setattr(second_try, "NOTES", tmp_path / "notes")
+    monkeypatch.setattr(second_try, "NOTES_FOLDER", tmp_path / "notes")
     monkeypatch.setattr(second_try._node_cells, "running", lambda lab: ())
     lab = SimpleNamespace(each=lambda do, nodes: {"here": do(ThisMachine())})
     path = tmp_path / "hosts"
 
     def append(line: str) -> Path:
-        with second_try._fresh_files(lab, "hosts", [str(path)]), path.open("a") as file:
+        with second_try._begin_file_try(lab, "hosts", [str(path)]), path.open("a") as file:
             file.write(line)
         return path
 
@@ -164,7 +164,7 @@ def test_a_file_is_put_back_although_the_next_cell_has_copied_it(tmp_path, monke
         (folder / "conf").write_text("old\n")
 
         def run(script, name, path):
-            script = script.replace(second_try.NOTES, f"{folder}/notes")
+            script = script.replace(second_try.NOTES_FOLDER, f"{folder}/notes")
             return ThisMachine().run(script, name, str(folder / path))
 
         return SimpleNamespace(run=run)
@@ -173,10 +173,10 @@ def test_a_file_is_put_back_although_the_next_cell_has_copied_it(tmp_path, monke
     monkeypatch.setattr(second_try._node_cells, "running", lambda lab: ())
     lab = SimpleNamespace(each=lambda do, _: {name: do(one) for name, one in nodes.items()})
     first, second = (tmp_path / name / "conf" for name in nodes)
-    with second_try._fresh_files(lab, "link", ["conf"]):
+    with second_try._begin_file_try(lab, "link", ["conf"]):
         first.write_text("old\nwrong\n")
     second.write_text(first.read_text())
-    with second_try._fresh_files(lab, "link", ["conf"]):
+    with second_try._begin_file_try(lab, "link", ["conf"]):
         assert (first.read_text(), second.read_text()) == ("old\n", "old\nwrong\n")
 
 
@@ -197,7 +197,7 @@ def test_the_fail_counts_of_one_resource_are_found():
     cib = etree.fromstring(
         f'<cib><status><node_state uname="a">{state}</node_state></status></cib>'
     )
-    assert second_try.fail_counts(cib, ["WebSite"]) == [("a", name) for name in names[:2]]
+    assert second_try.find_fail_counts(cib, ["WebSite"]) == [("a", name) for name in names[:2]]
 
 
 @pytest.mark.parametrize(
@@ -239,7 +239,7 @@ def test_a_folder_is_put_back_with_its_links(attempt, tmp_path):
     folder.mkdir()
     (folder / "old").symlink_to("/nowhere")
     for name in ("wrong", "right"):
-        with second_try._fresh_files(lab, "delay", [str(folder)]):
+        with second_try._begin_file_try(lab, "delay", [str(folder)]):
             (folder / name).symlink_to("/nowhere")
     assert sorted(os.listdir(folder)) == ["old", "right"]
 
@@ -312,11 +312,11 @@ def test_an_edit_is_saved_before_its_resource_goes(cell, configuration, capsys, 
 
 def test_an_earlier_cell_says_that_it_may_undo_a_later_edit(attempt, tmp_path, capsys):
     lab, path = SimpleNamespace(each=lambda do, _: {"here": do(ThisMachine())}), tmp_path / "hosts"
-    advice = second_try._later_edits(exercises.find("link"))
+    advice = second_try._warn_of_later_edits(exercises.find("link"))
     for _ in range(2):
         assert not capsys.readouterr().out
-        with second_try._fresh_files(lab, "link", [str(path)], advice):
+        with second_try._begin_file_try(lab, "link", [str(path)], advice):
             path.write_text("link\n")
         path.write_text("link\nvote\n")
     assert '"newcomer" or "retire" or "third-vote", run your last' in capsys.readouterr().out
-    assert not second_try._later_edits(exercises.find("third-vote"))
+    assert not second_try._warn_of_later_edits(exercises.find("third-vote"))

@@ -29,7 +29,7 @@ def marks(guess: object, *labels: str) -> list[str]:
         patch.setattr(run_experiment, "Settled", lambda lab: None)
         patch.setattr(_watch, "display", lambda summary, metadata: shown.append(summary))
         for label in labels:
-            with _watch.watched(lab, label, {"guess": guess}):
+            with _watch.watch_experiment(lab, label, {"guess": guess}):
                 pass
     return [row.mark for summary in shown for row in summary.rows]
 

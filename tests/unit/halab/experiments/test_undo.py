@@ -95,7 +95,7 @@ def test_a_diagnosis_undoes_only_its_own_chapter(cluster, chapter, acts):
 def test_a_watch_starts_no_daemon_for_a_student_who_builds_anew(cluster):
     cluster.set_aside()
     exercises.this_kernel.chapter = "02-corosync"
-    with _watch.watched(cluster.lab, "typos", {}):
+    with _watch.watch_experiment(cluster.lab, "typos", {}):
         assert not cluster.repair.called
 
 
@@ -148,7 +148,7 @@ def test_the_repair_of_a_diagnosis_comes_after_the_restore(cluster):
 def test_a_further_chapter_finds_the_students_configuration(cluster, chapter, back):
     cluster.set_aside()
     exercises.this_kernel.chapter = chapter
-    LabMagics()._try(cluster.lab, Mock(exercise=None), Mock())
+    LabMagics()._begin_try(cluster.lab, Mock(exercise=None), Mock())
     assert (cluster.text == START) is back
 
 
@@ -203,7 +203,7 @@ def test_work_after_an_undo_that_broke_off_stays(cluster, error, restores):
 
 def test_the_configuration_is_back_before_an_exercise_and_its_answer_stays(cluster):
     cluster.set_aside()
-    with second_try.fresh(cluster.lab, exercises.find("agent"), Mock()):
+    with second_try.begin_try(cluster.lab, exercises.find("agent"), Mock()):
         assert cluster.text == START
         cluster.add("resources", "primitive", "Answer")
     undo.end_experiments(cluster.lab)

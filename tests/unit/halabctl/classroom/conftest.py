@@ -7,7 +7,7 @@ import pytest
 from halab.core import manifests
 from halabctl import course_digest
 
-OF_COURSE = course_digest.of_course
+OF_COURSE = course_digest.digest_course
 OF_OURS = cache(OF_COURSE)
 
 
@@ -20,4 +20,4 @@ def our_digest_is_made_once(monkeypatch: pytest.MonkeyPatch) -> None:
             OF_COURSE(checks=checks) if manifests.list_teacher_folders() else OF_OURS(checks=checks)
         )
 
-    monkeypatch.setattr(course_digest, "of_course", of_course)
+    monkeypatch.setattr(course_digest, "digest_course", of_course)

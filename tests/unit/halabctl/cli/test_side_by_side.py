@@ -50,7 +50,7 @@ for path in (folder / "report.json", lab / "records/report.json"):
 print(f"{chapter}: {check['verdict']}")
 sys.exit(int(code))
 """
-LATER = chapter_choice.pick("08", "13")
+LATER = chapter_choice.select_range("08", "13")
 
 
 @pytest.fixture
@@ -96,7 +96,7 @@ def test_there_is_one_folder_one_report_and_one_progress(prepare, settings, tmp_
 
 
 def test_the_first_branch_keeps_the_cluster_and_another_gets_its_settings(prepare, tmp_path):
-    assert prepare(chapter_choice.pick("11", "12"), release="bookworm").execute(print) == 0
+    assert prepare(chapter_choice.select_range("11", "12"), release="bookworm").execute(print) == 0
     parts = began(tmp_path)
     assert (parts["11"]["lab"], parts["11"]["reset"]) == ("halab", False)
     assert (parts["12"]["release"], parts["12"]["beside"]) == ("trixie", "halab")

@@ -84,7 +84,7 @@ def test_uninstall_never_removes_files_behind_a_mount(
     mounted = made.cache / IMAGE / "proc"
     mounted.mkdir()
     (mounted / "file").write_text("somebody's")
-    monkeypatch.setattr(file_trees, "mount_points", lambda: iter([mounted]))
+    monkeypatch.setattr(file_trees, "read_mount_points", lambda: iter([mounted]))
     monkeypatch.setattr(
         file_trees.subprocess, "run", lambda argv, **_: subprocess.CompletedProcess(argv, 32)
     )

@@ -396,7 +396,7 @@ def test_a_damaged_chapter_or_cell_hides_no_name_of_the_others(desk):
     desk.notebook.cells += map(new_code_cell, ["crm status now", "greeting_50 = 1"])
     desk.save()
     (desk.folder / "51-damaged.ipynb").write_text("{")
-    assert {"lab", "greeting_50"} <= cell_errors._names.__wrapped__()
+    assert {"lab", "greeting_50"} <= cell_errors._collect_course_names.__wrapped__()
 
 
 def test_a_diagnosis_with_the_name_of_ours_belongs_to_its_own_chapter(desk, monkeypatch):

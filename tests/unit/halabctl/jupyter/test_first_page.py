@@ -123,7 +123,9 @@ def test_it_leads_where_the_last_cell_of_a_repeated_chapter_does(overview, clust
     grade(overview, "02-corosync", 24, 24)
     mark = bookmark(overview, **cluster)
     assert f"({expected}.ipynb" in line(overview, "Go on")
-    assert f"({expected}.ipynb" in _directions.next_chapter("02-corosync", mark, overview.paths)
+    assert f"({expected}.ipynb" in _directions.describe_next_chapter(
+        "02-corosync", mark, overview.paths
+    )
 
 
 def test_a_reset_keeps_the_points_and_adds_none(overview):

@@ -10,7 +10,7 @@ from halabctl.run.branching import Schedule, split
 
 
 def branches(first="01", last="13", accel="", **settings):
-    return split(chapter_choice.pick(first, last), Settings(**settings), accel)
+    return split(chapter_choice.select_range(first, last), Settings(**settings), accel)
 
 
 def play(found, labs, draw=None, fails=""):
@@ -28,8 +28,10 @@ def play(found, labs, draw=None, fails=""):
 
 def test_the_first_seven_chapters_are_one_branch_and_the_others_wait_for_it():
     trunk, *others = branches()
-    assert trunk.names == chapter_choice.pick("01", "07")
-    assert [one.names for one in others] == [[name] for name in chapter_choice.pick("08", "13")]
+    assert trunk.names == chapter_choice.select_range("01", "07")
+    assert [one.names for one in others] == [
+        [name] for name in chapter_choice.select_range("08", "13")
+    ]
     assert [len(one.needs) for one in others] == [7, 1, 7, 7, 7, 7]
 
 

@@ -160,7 +160,7 @@ def test_only_code_changes_the_name_of_kept_disks(done):
 
 def test_a_cluster_with_fencing_gets_its_new_key_before_it_starts(monkeypatch):
     """A reload with a new key can split the cluster, and then a node is fenced."""
-    lab, way = MagicMock(), chapter_choice.up_to("07-fencing")
+    lab, way = MagicMock(), chapter_choice.list_notebooks_up_to("07-fencing")
     monkeypatch.setattr(snapshots, "_renew_key", lambda lab, path: lab.renew(path))
     monkeypatch.setattr(snapshots, "_start_at_once", lambda lab: lab.started())
     for name in ("_take_from_cache", "FenceDevice", "eventually", "booting"):

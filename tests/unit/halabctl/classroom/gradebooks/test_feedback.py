@@ -10,7 +10,7 @@ from lxml import html
 
 from halab.core.paths import LabPaths
 from halab.course import chapters
-from halab.desk._cell_scripts import too_late
+from halab.desk._cell_scripts import make_deadline_error
 from halab.host import saved_clusters
 from halabctl.classroom.graders.failed_cells import find_failed_cells
 from halabctl.classroom.hand_ins import copies, missing_files
@@ -97,7 +97,11 @@ def test_the_first_failed_cells_are_named_with_their_errors():
 @pytest.mark.parametrize(
     "output",
     [
-        {"output_type": "error", "ename": "DeadlinePassed", "evalue": str(too_late("host"))},
+        {
+            "output_type": "error",
+            "ename": "DeadlinePassed",
+            "evalue": str(make_deadline_error("host")),
+        },
         {"output_type": "stream", "name": "stderr", "text": f"\n{OUT_OF_TIME} after 300 s\n"},
     ],
 )

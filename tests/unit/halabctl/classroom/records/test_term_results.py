@@ -604,9 +604,11 @@ def test_the_folder_remembers_a_list_and_the_teacher_can_shorten_it(term):
 def find_passed_over(had, **options):
     """The chapters that these options name, but that results with the list `had` do not take on."""
     request = Request(**options)
-    named = request.week or chapter_choice.from_list(request.first, request.last, request.listed)
+    named = request.week or chapter_choice.select_from_options(
+        request.first, request.last, request.listed
+    )
     return assigned_chapters._find_added_by_update(
-        named, chapter_choice.from_list(None, None, had), request
+        named, chapter_choice.select_from_options(None, None, had), request
     )
 
 
@@ -668,13 +670,15 @@ def test_a_range_that_the_teacher_widens_takes_on_all_its_chapters(term, monkeyp
     [("01-03,12", "01 02 03 12"), (" 12, 1 – 2,2", "01 02 12"), ("05-apache,3", "03 05")],
 )
 def test_a_list_of_chapters(listed, numbers):
-    assert [name[:2] for name in chapter_choice.from_list(None, None, listed)] == numbers.split()
+    assert [
+        name[:2] for name in chapter_choice.select_from_options(None, None, listed)
+    ] == numbers.split()
 
 
 @pytest.mark.parametrize("listed", ["", "03-01", "01,,02", "01-99", "one"])
 def test_a_wrong_list_is_refused(listed):
     with pytest.raises(UsageError, match="chapter"):
-        chapter_choice.from_list(None, None, listed)
+        chapter_choice.select_from_options(None, None, listed)
 
 
 @pytest.mark.parametrize("command", [["grade", "x"], ["run"], ["student", "x"]])
