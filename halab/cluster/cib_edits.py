@@ -65,18 +65,23 @@ def changed(before: Element, after: Element) -> list[str]:
     return [name for name in old | new if _content(old.get(name)) != _content(new.get(name))]
 
 
-def _content(one: Element | None) -> object:
-    """What an object says, whatever its layout. Its members count only with their names."""
-    if one is None:
+def _content(element: Element | None) -> object:
+    """Reduce an object to a value that can be compared, or to None if it has no effect.
+
+    The members of a group or a clone count only with their ids.
+    """
+    if element is None:
         return None
-    # With any later command, crmsh moves the members of each clone and group behind its attributes.
-    parts = [_content(part) for part in one if part.tag not in MEMBERS]
-    parts = [part for part in parts if part] + [m.get("id") for m in one if m.tag in MEMBERS]
-    # A restart of a resource leaves these behind, and they say nothing.
-    started = (one.get("name"), one.get("value")) == ("target-role", "Started")
-    if started or (one.tag == "meta_attributes" and not parts):
+    # Members come last, because any later crmsh command moves them behind the attributes.
+    children = [_content(child) for child in element if child.tag not in MEMBERS]
+    member_ids = [child.get("id") for child in element if child.tag in MEMBERS]
+    parts = [child for child in children if child] + member_ids
+    # Restarting a resource leaves these two behind, although nothing has changed.
+    is_default_role = (element.get("name"), element.get("value")) == ("target-role", "Started")
+    is_empty_set = element.tag == "meta_attributes" and not parts
+    if is_default_role or is_empty_set:
         return None
-    return one.tag, sorted(one.items()), parts
+    return element.tag, sorted(element.items()), parts
 
 
 def remove(configuration: Element, names: Collection[str]) -> None:
@@ -103,44 +108,65 @@ def remove(configuration: Element, names: Collection[str]) -> None:
 
 
 def take_back(configuration: Element, before: Element, after: Element) -> None:
-    """Undo the change from `before` to `after`. An object that was edited since stays as it is.
+    """Undo the change from `before` to `after`, but keep any object that was edited since.
 
-    Only a resource or constraint that the change has added goes in any case.
+    A resource or a constraint that the change has added is removed even if it was edited since.
     """
-    old, new = objects(before), objects(after)
-    since = changed(after, configuration)
-    added = [name for name in new if name not in old]
-    remove(configuration, [one for one in added if new[one].tag != "nvpair" or one not in since])
+    old_objects, new_objects = objects(before), objects(after)
+    edited_since = changed(after, configuration)
+    to_remove = []
+    for name, element in new_objects.items():
+        is_edited_option = element.tag == "nvpair" and name in edited_since
+        if name not in old_objects and not is_edited_option:
+            to_remove.append(name)
+    remove(configuration, to_remove)
     for name in changed(before, after):
-        if name in old and name not in since:
-            put_back(configuration, old[name])
+        if name in old_objects and name not in edited_since:
+            put_back(configuration, old_objects[name])
 
 
 def put_back(configuration: Element, old: Element) -> None:
     """Give an object its old content and place, unless it needs something that is gone."""
-    known, home = objects(configuration), _parent(old)
-    present, copy = known.get(old.get("id", "")), deepcopy(old)
-    homes = [one for one in configuration.iter(home.tag) if one.get("id") == home.get("id")]
-    if present is None and not homes and old.tag == "nvpair":  # its set went with it
-        sections = configuration.findall(_parent(home).tag)
-        homes = [etree.SubElement(one, home.tag, id=home.get("id", "")) for one in sections]
-    if present is None and not homes and old.tag == "fencing-level":  # so did its topology
-        homes = [etree.SubElement(configuration, home.tag)]
-    members = [known[name] for one in old if (name := one.get("id", "")) in known]
-    if any(_parent(one).get("id") not in (None, old.get("id")) for one in members):
-        return  # they have joined another group since
-    if _references(old) - known.keys() or (present is None and not homes):
+    current_objects = objects(configuration)
+    current = current_objects.get(old.get("id", ""))
+    parent = _find_or_make_parent(configuration, old) if current is None else _parent(current)
+    for child in old:
+        member = current_objects.get(child.get("id", ""))
+        if member is not None and _parent(member).get("id") not in (None, old.get("id")):
+            return  # this member has joined another group since
+    if parent is None or _references(old) - current_objects.keys():
         return
-    # The members come as they are now: each is an object of its own.
-    for member in list(copy):
-        if member.tag in MEMBERS and (name := member.get("id", "")) in known:
-            copy.replace(member, known[name])
-    if present is None:
-        homes[0].insert(home.index(old), copy)
+
+    # The members keep their present content, because each is restored as an object of its own.
+    restored = deepcopy(old)
+    for child in list(restored):
+        name = child.get("id", "")
+        if child.tag in MEMBERS and name in current_objects:
+            restored.replace(child, current_objects[name])
+    if current is None:
+        parent.insert(_parent(old).index(old), restored)
     else:
         resources = next(configuration.iterfind("resources"))
-        resources.extend([member for member in present if member.tag in MEMBERS])
-        _parent(present).replace(present, copy)
+        resources.extend([child for child in current if child.tag in MEMBERS])
+        parent.replace(current, restored)
+
+
+def _find_or_make_parent(configuration: Element, old: Element) -> Element | None:
+    """Return the element into which a removed object belongs, or None if that is gone too.
+
+    A set of nvpairs and a fencing topology vanish with their last entry, so we make them anew.
+    """
+    old_parent = _parent(old)
+    for element in configuration.iter(old_parent.tag):
+        if element.get("id") == old_parent.get("id"):
+            return element
+    if old.tag == "nvpair":
+        section = configuration.find(_parent(old_parent).tag)
+        if section is not None:
+            return etree.SubElement(section, old_parent.tag, id=old_parent.get("id", ""))
+    if old.tag == "fencing-level":
+        return etree.SubElement(configuration, old_parent.tag)
+    return None
 
 
 def _references(one: Element) -> set[str]:

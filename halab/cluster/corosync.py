@@ -425,24 +425,36 @@ def differing(started: dict[str, str], running: dict[str, str]) -> dict[str, str
 
 
 def unloaded_options(text: str, cmap: dict[str, str]) -> list[str]:
-    """The options of the membership that a file and a running corosync do not share.
+    """Describe each membership option that differs between a file and the running corosync.
 
     This is quicker than `not_in_force`, because it starts nothing, but it sees less.
     """
-    written, nodes = {}, -1
+    in_file = _parse_conf_as_cmap(text)
+    differences = []
+    for key in sorted({*in_file, *cmap}):
+        section, _ = _option(key)
+        is_compared = section in ("totem", "quorum", "nodelist.node") and key != "totem.key"
+        if is_compared and not ADDED.fullmatch(key) and in_file.get(key) != cmap.get(key):
+            now, saved = cmap.get(key, "unset"), in_file.get(key, "unset")
+            differences.append(f"{key} is {now} in the running corosync, but {saved} in the file")
+    return differences
+
+
+def _parse_conf_as_cmap(text: str) -> dict[str, str]:
+    """Return the options in a corosync.conf under the map's keys, in which nodes are numbered."""
+    options = {}
+    node_index = -1
     for path, line in walk_conf(text):
+        is_in_node = path == ["nodelist", "node"]
+        if line.endswith("{"):
+            if is_in_node:
+                node_index += 1
+            continue
         option, colon, value = line.partition(":")
-        nodes += path == ["nodelist", "node"] and line.endswith("{")
-        section = f"nodelist.node.{nodes}" if path == ["nodelist", "node"] else ".".join(path)
-        if colon and not line.endswith("{"):
-            written[f"{section}.{option.strip()}"] = value.strip()
-    found = []
-    for key in sorted({*written, *cmap}):
-        compared = _option(key)[0] in ("totem", "quorum", "nodelist.node") and key != "totem.key"
-        if compared and not ADDED.fullmatch(key) and written.get(key) != cmap.get(key):
-            now, filed = cmap.get(key, "unset"), written.get(key, "unset")
-            found.append(f"{key} is {now} in the running corosync, but {filed} in the file")
-    return found
+        if colon:
+            section = f"nodelist.node.{node_index}" if is_in_node else ".".join(path)
+            options[f"{section}.{option.strip()}"] = value.strip()
+    return options
 
 
 def _option(key: str) -> tuple[str, str]:

@@ -105,8 +105,10 @@ def _params(attributes: Element) -> dict[str, str]:
 
 
 def _at_first(cib: Element, place: str) -> Element:
-    """A copy of the CIB in which nothing runs yet, `place` is the only node, and every resource may
-    start. It has a resource more, `PLAIN`.
+    """Return a copy of the CIB from which pacemaker would start every resource on node `place`.
+
+    Nothing runs yet in this copy, and it has no other nodes, no cluster options and no constraints.
+    It also has one more resource, `PLAIN`.
     """
     changed = copy.deepcopy(cib)
     changed.set("have-quorum", "1")  # a node without quorum would start nothing
@@ -114,28 +116,40 @@ def _at_first(cib: Element, place: str) -> Element:
         for element in changed.findall(f"./configuration/{section}/*"):
             scheduler.remove(element)
     scheduler.set_option(changed, "stonith-enabled", "false")
-    for known in changed.findall("./configuration/nodes/node"):
-        # Without a DC, or apart from this node, the status may not have it.
-        for status in changed.findall("status"):
-            if known.get("uname") not in [one.get("uname") for one in status]:
-                names = {"id": known.get("id", ""), "uname": known.get("uname", "")}
-                etree.SubElement(status, "node_state", names)
-    for path, state in (("./configuration/nodes/node", {}), ("./status/node_state", ONLINE)):
-        for element in changed.findall(path):
-            if element.get("uname") == place:
-                # The node's other attributes stay, because a rule may choose a value by them.
-                in_the_way: Any = element.xpath(_IN_THE_WAY)
-                for part in in_the_way:
-                    scheduler.remove(part)
-                for name, value in state.items():
-                    element.set(name, value)
-            else:
-                scheduler.remove(element)
+    _add_missing_node_states(changed)
+    _keep_only_node(changed, place)
     operations = etree.SubElement(scheduler.add_dummy(changed, PLAIN), "operations")
     etree.SubElement(operations, "op", id=f"{PLAIN}-op", name="monitor", interval="1min")
     for primitive in changed.iter("primitive"):
         scheduler.set_meta(primitive, {"target-role": "Started"})
     return scheduler.managed(changed)
+
+
+def _add_missing_node_states(cib: Element) -> None:
+    """Give each node a `node_state`. Some may lack it without a DC, or in a partition."""
+    for node in cib.findall("./configuration/nodes/node"):
+        for status in cib.findall("status"):
+            if node.get("uname") not in [state.get("uname") for state in status]:
+                attributes = {"id": node.get("id", ""), "uname": node.get("uname", "")}
+                etree.SubElement(status, "node_state", attributes)
+
+
+def _keep_only_node(cib: Element, name: str) -> None:
+    """Remove all other nodes from the CIB, and make this one online, empty and available."""
+    for element in [
+        *cib.findall("./configuration/nodes/node"),
+        *cib.findall("./status/node_state"),
+    ]:
+        if element.get("uname") != name:
+            scheduler.remove(element)
+            continue
+        # The node's other attributes stay, because a rule may choose a value by them.
+        obstacles: Any = element.xpath(_IN_THE_WAY)
+        for obstacle in obstacles:
+            scheduler.remove(obstacle)
+        if element.tag == "node_state":
+            for attribute, value in ONLINE.items():
+                element.set(attribute, value)
 
 
 def options(node: Shell, cib: Element) -> dict[str, str]:
@@ -187,32 +201,37 @@ def timeouts(node: Shell, cib: Element) -> dict[tuple[str, str], int]:
 
 
 def locations(node: Shell, cib: Element, resource: str) -> list[str]:
-    """Ids of the location constraints that make a resource, or its group, prefer or avoid nodes.
+    """Return the ids of the location constraints that make a resource prefer or avoid nodes.
 
-    It does not matter how they concern it: by a name, a pattern, a set or a rule. Constraints that
-    add the same score to every node state no preference. Raises as `scheduler.graph` does.
+    A constraint may concern the resource or its group, by a name, a pattern, a set or a rule. If
+    all constraints together add the same score to every node, they state no preference. Raises as
+    `scheduler.graph` does.
     """
     constraints = cib.findall("./configuration/constraints/rsc_location")
     if not constraints:
         return []
     names = [resource, *(outer.get("id", "") for outer in resource_tree.around(cib, resource))]
-    free = scheduler.unconstrained(cib)
-    etree.strip_elements(free, "lrm")  # an infinite stickiness would hide a score
-    before = scheduler.scores(node, free, names)
+    free_cib = scheduler.unconstrained(cib)
+    etree.strip_elements(free_cib, "lrm")  # an infinite stickiness would hide a score
+    free_scores = scheduler.scores(node, free_cib, names)
 
-    def gains(some: list[Element]) -> set[tuple[float, ...]]:
-        """What these constraints add to the scores of each node. Equal nodes count once."""
-        tied = copy.deepcopy(free)
-        next(tied.iter("constraints")).extend(map(copy.deepcopy, some))
-        found: dict[str, tuple[float, ...]] = {}
-        for (place, old), (_, new) in zip(
-            before, scheduler.scores(node, tied, names), strict=False
-        ):
+    def compute_gains(added: list[Element]) -> set[tuple[float, ...]]:
+        """Return what these constraints add to each node's scores. Equal nodes count once."""
+        constrained_cib = copy.deepcopy(free_cib)
+        next(constrained_cib.iter("constraints")).extend(map(copy.deepcopy, added))
+        new_scores = scheduler.scores(node, constrained_cib, names)
+        gains: dict[str, tuple[float, ...]] = {}
+        for (node_name, old), (_, new) in zip(free_scores, new_scores, strict=False):
             gain = 0 if old == new else pacemaker.parse_score(new) - pacemaker.parse_score(old)
-            found[place] = (*found.get(place, ()), gain)
-        return set(found.values())
+            gains[node_name] = (*gains.get(node_name, ()), gain)
+        return set(gains.values())
 
-    together = gains(constraints)
-    if len(together) == 1 and min(together.pop()) >= 0:
+    combined_gains = compute_gains(constraints)
+    are_nodes_equal = len(combined_gains) == 1
+    if are_nodes_equal and min(combined_gains.pop()) >= 0:
         return []
-    return [one.get("id", "") for one in constraints if any(map(any, gains([one])))]
+    return [
+        constraint.get("id", "")
+        for constraint in constraints
+        if any(any(node_gains) for node_gains in compute_gains([constraint]))
+    ]

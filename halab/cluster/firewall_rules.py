@@ -24,6 +24,14 @@ OPTIONS |= {"--state": "state", "--ctstate": "state"}
 OPTIONS |= {f"--{port}{many}": port for port in ("sport", "dport") for many in ("", "s")}
 
 
+class Outcome(NamedTuple):
+    """A way in which a packet may leave a chain: the verdict, and the rule and chain that give it."""
+
+    verdict: str
+    rule: str
+    chain: str
+
+
 @dataclass
 class Chain:
     """`rules` has each rule in the words of nft, and as its own tool has printed it."""
@@ -99,22 +107,32 @@ def drops(text: str, hooks: str, packet: dict[str, str]) -> list[Drop]:
     return found
 
 
-def _ends(chains: dict[str, Chain], name: str, packet: dict[str, str]) -> list[tuple[str, ...]]:
-    """(verdict, rule, chain) for each way in which the packet may leave a chain."""
-    found: list[tuple[str, ...]] = []
-    for rule, shown in chains.get(name, Chain()).rules:
-        verdict = VERDICT.search(rule)
-        if "vmap" in rule:
-            found.append(("unknown", shown, name))
-        elif verdict and (match := _matches(rule[: verdict.start()], packet)):
-            ends: list[tuple[str, ...]] = [(verdict[1], shown, name)]
-            if verdict[1] in ("jump", "goto"):
-                ends = _ends(chains | {name: Chain()}, verdict[2], packet)
-            final = [end for end in ends if (verdict[1], end[0]) != ("jump", "return")]
-            found += final
-            if match == YES and final == ends:
-                return found
-    return [*found, ("return", "", name)]
+def _ends(chains: dict[str, Chain], name: str, packet: dict[str, str]) -> list[Outcome]:
+    """List each way in which the packet may leave the chain `name`, and follow its jumps."""
+    outcomes = []
+    for rule, original_rule in chains.get(name, Chain()).rules:
+        if "vmap" in rule:  # we do not evaluate verdict maps
+            outcomes.append(Outcome("unknown", original_rule, name))
+            continue
+        statement = VERDICT.search(rule)
+        if not statement:
+            continue
+        match = _matches(rule[: statement.start()], packet)
+        if match == NO:
+            continue
+        verdict, target = statement.groups()
+        if verdict in ("jump", "goto"):
+            # The target sees this chain as empty, so that a loop of jumps ends.
+            results = _ends(chains | {name: Chain()}, target, packet)
+        else:
+            results = [Outcome(verdict, original_rule, name)]
+        final_results = results
+        if verdict == "jump":  # a packet that returns from a jump goes on in this chain
+            final_results = [result for result in results if result.verdict != "return"]
+        outcomes += final_results
+        if match == YES and final_results == results:
+            return outcomes
+    return [*outcomes, Outcome("return", "", name)]
 
 
 def _matches(conditions: str, packet: dict[str, str]) -> int:

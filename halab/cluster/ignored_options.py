@@ -128,7 +128,9 @@ def _explain(name: str, place: str, known: list[str]) -> IgnoredOption | None:
     plain = name.lower().removeprefix("default-")
     if re.search("stick.*nes", plain):  # `stickiness` alone is too short for a close match
         plain = "resource-stickiness"
-    for meant in get_close_matches(plain, everything, n=1, cutoff=0.82):
-        home = next(home for home, options in PLACES.items() if meant in options)
-        return IgnoredOption(name, place, meant, "" if meant in known else home)
-    return None
+    matches = get_close_matches(plain, everything, n=1, cutoff=0.82)
+    if not matches:
+        return None
+    meant = matches[0]
+    right_place = next(where for where, options in PLACES.items() if meant in options)
+    return IgnoredOption(name, place, meant, "" if meant in known else right_place)

@@ -224,7 +224,9 @@ def _parse(path: Path, text: bytes, previous: str | None, *, optional: bool) -> 
             "name": path.stem,
             "folder": path.parent,
         }
-        return Manifest.model_validate(values | {"optional": True} if optional else values)
+        if optional:
+            values["optional"] = True
+        return Manifest.model_validate(values)
     except ValueError as error:
         reason = describe_first_problem(error) if isinstance(error, ValidationError) else error
         raise UsageError(
