@@ -21,7 +21,7 @@ FILE = "/etc/corosync/corosync.conf"
 RELOAD = "in corosync.conf on every node, then reload corosync"
 RESTART = "in corosync.conf on every node, then restart corosync on each"
 HOW_TO_RELOAD = "`corosync-cfgtool -R` makes all nodes read their file again, but copies nothing"
-#: What `corosync.start_problem` answers when there is no problem.
+#: What `corosync.explain_failed_start` answers when there is no problem.
 WOULD_START = "but it would start"
 #: The least `token` that the checks accept, in ms.
 SHORTEST_TOKEN = 300
@@ -45,7 +45,7 @@ def _name_nodes(lab: Lab, ids: list[int]) -> str:
 
 def explain_service(node: Node, _: object) -> Finding:
     """Explain a corosync that does not run."""
-    problem = corosync.start_problem(node)
+    problem = corosync.explain_failed_start(node)
     if problem == WOULD_START:
         return Finding(
             f"On {node.name}, the service corosync is {read_service_state(node, 'corosync')}.",
@@ -90,7 +90,7 @@ def _suggest_remedy(node: Node, problem: str) -> str:
 
 def explain_next_start(lab: Lab) -> Finding | None:
     """Explain a running corosync that would not start again."""
-    for name, problem in lab.each(corosync.start_problem).items():
+    for name, problem in lab.each(corosync.explain_failed_start).items():
         if problem != WOULD_START:
             return Finding(
                 f"On {name}, corosync runs, but its next start would fail: `{problem}`.",
@@ -201,8 +201,8 @@ def _explain_separation(lab: Lab, symptom: str, views: dict[str, list[int]]) -> 
     for node in lab:
         if not views[node.name]:
             continue
-        text = node.run("cat %s", corosync.file_read(node)).stdout
-        unloaded = list(corosync.unloaded_options(text, corosync.cmap(node)))
+        text = node.run("cat %s", corosync.find_config_path(node)).stdout
+        unloaded = list(corosync.find_unloaded_options(text, corosync.cmap(node)))
         if unloaded and not planted_faults.has_unsolved_fault(lab):
             return Finding(
                 f"{symptom.rstrip('.')}, and on {node.name}, {unloaded[0]}.",
@@ -221,7 +221,7 @@ def _explain_separation(lab: Lab, symptom: str, views: dict[str, list[int]]) -> 
 
 def _compare_files(lab: Lab, ignored: str = "") -> str:
     """Describe how the nodes' corosync.conf differ, apart from text that matches `ignored`."""
-    texts = lab.each(lambda node: node.run("cat %s", corosync.file_read(node)).stdout)
+    texts = lab.each(lambda node: node.run("cat %s", corosync.find_config_path(node)).stdout)
     return describe_first_difference(
         {name: re.sub(ignored, "", text) for name, text in texts.items()}
     )
@@ -270,7 +270,7 @@ def explain_other_key(lab: Lab, digests: dict[str, str]) -> Finding | str:
 
 def explain_key_mode(node: Node, answer: object) -> Finding | str:
     """Explain a key that is missing, or that others can read. `answer` is then `MODE OWNER`."""
-    path = corosync.key_file(node)
+    path = corosync.find_key_path(node)
     if answer == "no such file":
         return f"On {node.name}, the key {path} does not exist."
     mode, _, owner = str(answer).partition(" ")
@@ -289,7 +289,7 @@ def explain_no_quorum(node: Node, _: object) -> Finding | str:
     sentence = f"{node.name} sees all {count} members, but has no quorum"
     if cause := find_wrong_votes(cmap, count):
         return Finding(add_cause(sentence, cause), f"delete that line {RELOAD}", HOW_TO_RELOAD)
-    needed = corosync.needed(node)
+    needed = corosync.read_quorum_votes(node)
     return Finding(f"{sentence}, which needs {needed} votes." if needed else f"{sentence}.")
 
 
@@ -329,15 +329,15 @@ def explain_no_cipher(node: Node, _: object) -> Finding | str | None:
     """Explain why the running corosync does not encrypt."""
     cmap = corosync.cmap(node)
     start = f"On {node.name}, corosync does not encrypt, because"
-    if (transport := corosync.transport(cmap)) != "knet":
+    if (transport := corosync.get_transport(cmap)) != "knet":
         return Finding(
             f"{start} it uses the transport `{transport}`.",
             f"only `knet` encrypts: set `transport`, `crypto_cipher` and `crypto_hash` {RESTART}",
         )
     file = {f"totem.{option}": value for option, value in read_section(node, "totem")}
-    if corosync.encrypts(file):
+    if corosync.is_encrypting(file):
         return None
-    for unknown in corosync.unknown_options(cmap | file):
+    for unknown in corosync.find_unknown_options(cmap | file):
         if re.search("crypt|cipher|secauth", unknown):
             option, space, guess = unknown.partition(" ")
             return f"{start} it ignores the unknown option `{option}`{space}{guess}."

@@ -100,7 +100,7 @@ def has_quorum_with(node: Node, votes: int) -> bool:
 
 def read_votes_needed(node: Node) -> int | None:
     """Return how many votes quorum needs."""
-    return corosync.needed(node)
+    return corosync.read_quorum_votes(node)
 
 
 def wait_for_all_members(lab: Lab) -> None:
@@ -112,14 +112,14 @@ def wait_for_all_members(lab: Lab) -> None:
 
 def _find_lacks_for_diagnosis(lab: Lab) -> dict[str, object]:
     """Return what the diagnosis lacks: it needs encryption, and a full membership."""
-    encrypts = corosync.encrypts(corosync.cmap(lab.nodes[0]))
+    encrypts = corosync.is_encrypting(corosync.cmap(lab.nodes[0]))
     return missing(lab) if encrypts else {"encryption": "off"}
 
 
 def _plant_other_key(lab: Lab) -> None:
     """Give the second node a key of its own, and wait until it has left the membership."""
     first, second = lab.nodes[:2]
-    key = corosync.key_file(second)
+    key = corosync.find_key_path(second)
     second.check_output("corosync-keygen -k %s && systemctl restart corosync", key)
     until.members(first, *(node.number for node in lab if node is not second))
     log = "journalctl --unit corosync --lines 20 | grep -qE 'Digest does not match|decrypt'"
@@ -132,7 +132,7 @@ def _restore_key(lab: Lab) -> bool:
     first, second = lab.nodes[:2]
     with suppress(DeadlinePassed):  # a node that the student has just restarted needs a moment
         eventually(lambda: not missing(lab), within=3)
-    path = corosync.key_file(first)
+    path = corosync.find_key_path(first)
     key = first.get(path)
     broken = second.get(path) != key or bool(missing(lab))
     if broken:

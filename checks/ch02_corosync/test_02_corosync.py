@@ -91,7 +91,7 @@ def test_service(lab: Lab) -> None:
         if service_state == "active":
             return service_state
         # A trial start has no neighbours, so it cannot promise that the real one succeeds.
-        return f"{service_state}, {corosync.start_problem(node)}".removesuffix(
+        return f"{service_state}, {corosync.explain_failed_start(node)}".removesuffix(
             f", {_findings.WOULD_START}"
         )
 
@@ -235,12 +235,12 @@ def _read_voting(node: Node) -> dict[str, object]:
     expected_votes = cmap.get("quorum.expected_votes", str(len(ids)))
     if expected_votes != str(len(ids)):
         rules.append(f"expected_votes: {expected_votes}")
-    return {"votes": votes, "needed": corosync.needed(node), "special rules": rules}
+    return {"votes": votes, "needed": corosync.read_quorum_votes(node), "special rules": rules}
 
 
 def _list_special_rules(node: Node) -> list[str]:
     """Return the options in `SPECIAL_RULES` that are effective on the node."""
-    return [rule for rule in corosync.rules(node) if rule in SPECIAL_RULES]
+    return [rule for rule in corosync.read_quorum_rules(node) if rule in SPECIAL_RULES]
 
 
 @pytest.mark.check(
@@ -262,9 +262,9 @@ def test_encryption(lab: Lab) -> None:
     def judge_encryption(node: Node) -> bool | str:
         """Return True if the node's corosync has a cipher; otherwise why it cannot encrypt."""
         cmap = corosync.cmap(node)
-        transport = corosync.transport(cmap)
+        transport = corosync.get_transport(cmap)
         reason = "no cipher" if transport == "knet" else f"transport {transport} cannot encrypt"
-        return corosync.encrypts(cmap) or reason
+        return corosync.is_encrypting(cmap) or reason
 
     require_on_every_node(
         lab,
@@ -274,11 +274,11 @@ def test_encryption(lab: Lab) -> None:
         command="corosync-cmapctl totem.",
         says=_findings.explain_no_cipher,
     )
-    before = lab.each(corosync.encrypted)
+    before = lab.each(corosync.count_encrypted_packets)
     # With a long token the members send few packets, so this wait is longer than others.
     require_on_every_node(
         lab,
-        lambda node: corosync.encrypted(node) > before[node.name] or "none",
+        lambda node: corosync.count_encrypted_packets(node) > before[node.name] or "none",
         True,
         within="resource",
         expected="corosync sends encrypted packets",
@@ -309,9 +309,9 @@ def test_links(lab: Lab) -> None:
     def list_faults(node: Node) -> list[str]:
         explainers.pop(node, None)
         cmap = corosync.cmap(node)
-        if corosync.transport(cmap) != "knet":
+        if corosync.get_transport(cmap) != "knet":
             return []  # only knet has links of its own: the membership says enough
-        links = corosync.links(corosync.cmap(node, "stats"))
+        links = corosync.parse_links(corosync.cmap(node, "stats"))
         others = {other.number for other in lab if other is not node}
         missing = others - {number for number, _ in links}
         down = [(number, link) for (number, link), up in links.items() if not up]
@@ -323,7 +323,7 @@ def test_links(lab: Lab) -> None:
                     node, partial(_findings.explain_link_down, node, number, link)
                 )
         for link in sorted({link for number, link in links if number in others}):  # not loopback
-            delay = corosync.connecting(cmap, link)
+            delay = corosync.compute_connect_time(cmap, link)
             if delay > SLOWEST_LINK:
                 faults.append(f"link {link} takes {delay / 1000:g} s to connect")
                 explainers[node] = partial(_findings.explain_slow_link, node, faults[-1])
@@ -417,7 +417,7 @@ def test_identities(lab: Lab) -> None:
     with _blame_comments(lab):
         require_on_every_node(
             lab,
-            lambda node: corosync.identities(corosync.cmap(node)),
+            lambda node: corosync.parse_identities(corosync.cmap(node)),
             want,
             expected=describe(want),
             command="corosync-cmapctl nodelist.node.; corosync-cmapctl runtime.members.",
@@ -442,9 +442,9 @@ def test_known_options(lab: Lab) -> None:
     """corosync knows every option and section in its configuration"""
 
     def list_unknown(node: Node) -> list[str]:
-        options = corosync.unknown_options(corosync.cmap(node))
-        file = node.run("cat %s", corosync.file_read(node))
-        sections = corosync.unknown_sections(file.stdout)
+        options = corosync.find_unknown_options(corosync.cmap(node))
+        file = node.run("cat %s", corosync.find_config_path(node))
+        sections = corosync.find_unknown_sections(file.stdout)
         return options + [f"section {name}" for name in sections]
 
     with hinted(lambda: explain_invisible_character(lab, FILE)):
@@ -467,7 +467,7 @@ def test_known_options(lab: Lab) -> None:
 )
 def test_same_configuration(lab: Lab) -> None:
     """Every node has the same configuration on disk"""
-    _require_same_file(lab, corosync.file_read, _findings.explain_other_file)
+    _require_same_file(lab, corosync.find_config_path, _findings.explain_other_file)
 
 
 @pytest.mark.check(
@@ -489,7 +489,7 @@ def test_in_force(lab: Lab) -> None:
     ):
         require_on_every_node(
             lab,
-            corosync.not_in_force,
+            corosync.find_pending_changes,
             {},
             expected="corosync would start with the values that are in force",
             command="corosync -t; corosync-cmapctl",
@@ -513,13 +513,13 @@ def test_key(lab: Lab) -> None:
     """Every node has the same key on disk, and only root can read it"""
     require_on_every_node(
         lab,
-        lambda node: check_root_only(node, corosync.key_file(node)),
+        lambda node: check_root_only(node, corosync.find_key_path(node)),
         True,
         expected="mode 400, owner root",
         command="ls -l /etc/corosync/authkey",
         says=_findings.explain_key_mode,
     )
-    _require_same_file(lab, corosync.key_file, _findings.explain_other_key)
+    _require_same_file(lab, corosync.find_key_path, _findings.explain_other_key)
 
 
 @pytest.mark.check(
@@ -540,7 +540,7 @@ def test_key_in_force(lab: Lab) -> None:
     reloads = "journalctl -u corosync -o short-unix -g 'Config reload requested'"
 
     def compare_key_age(node: Node) -> str:
-        changed = f"stat -c %Y {shlex.quote(corosync.key_file(node))}"
+        changed = f"stat -c %Y {shlex.quote(corosync.find_key_path(node))}"
         lines = node.run(f"{changed}; {started}; {reloads}").stdout.splitlines()
         # The first time is that of the key file. The others are corosync's start and its reloads.
         times = [int(line.partition(".")[0]) for line in lines if line[:1].isdigit()]

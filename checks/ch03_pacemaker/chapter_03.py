@@ -60,7 +60,7 @@ def _begin_maintenance(lab: Lab) -> None:
 def _end_maintenance(lab: Lab) -> bool:
     """End the maintenance mode, and return whether it was still on."""
     first = lab.nodes[0]
-    forgotten = pacemaker.truth(first.run(f"{MAINTENANCE} --query --quiet").stdout.strip())
+    forgotten = pacemaker.parse_boolean(first.run(f"{MAINTENANCE} --query --quiet").stdout.strip())
     first.check_output(f"{MAINTENANCE} --delete")
     return forgotten
 

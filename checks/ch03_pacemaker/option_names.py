@@ -39,7 +39,9 @@ def list_unknown(node: Shell, cib: Element) -> list[str]:
     # Pacemaker 2.1.5 has no such list.
     answer = node.run("crm_resource --list-options=primitive --all --output-as=xml")
     if answer.ok:
-        known = _list_parameters(pacemaker.result(answer.stdout)) | set(_ALSO_IN_DEFAULTS.split())
+        known = _list_parameters(pacemaker.parse_result(answer.stdout)) | set(
+            _ALSO_IN_DEFAULTS.split()
+        )
         unknown += [
             add_closest_match(name, known) for name in _list_names(cib, "rsc_defaults") - known
         ]

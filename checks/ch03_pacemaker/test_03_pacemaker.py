@@ -228,7 +228,7 @@ def test_unhindered(lab: Lab, cib: Element) -> None:
     def list_hindrances(cib: Element) -> list[str]:
         problems = trial_resources.list_hindrances(node, cib, names)
         delay = effective.options(node, cib).get("transition-delay", "0")
-        if pacemaker.milliseconds(delay) > LONGEST_DELAY:
+        if pacemaker.parse_duration(delay) > LONGEST_DELAY:
             problems.append(f"the cluster waits {delay} before it does anything")
         return problems
 
@@ -263,8 +263,8 @@ def test_same_cib(lab: Lab) -> None:
     """Every node has the same configuration"""
 
     def read_digests() -> dict[str, str]:
-        running = lab.each(pacemaker.digest)
-        saved = lab.each(lambda node: pacemaker.digest(node, saved=True))
+        running = lab.each(pacemaker.read_digest)
+        saved = lab.each(lambda node: pacemaker.read_digest(node, saved=True))
         return running | {f"{name}'s disk": digest for name, digest in saved.items()}
 
     require_soon(

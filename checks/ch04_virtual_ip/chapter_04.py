@@ -32,7 +32,7 @@ def start_over(lab: Lab) -> None:
     first = lab.nodes[0]
     # Each tool has its own name for a set of defaults.
     defaults = pacemaker.cib(first).iterfind("configuration/rsc_defaults/*/nvpair")
-    cib_edits.forget(first, "ClusterIP", *(pair.get("id", "") for pair in defaults))
+    cib_edits.remove_from_cluster(first, "ClusterIP", *(pair.get("id", "") for pair in defaults))
     until.gone(first, "ClusterIP")
 
 

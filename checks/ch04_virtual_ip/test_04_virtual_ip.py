@@ -211,12 +211,12 @@ def test_stickiness(lab: Lab, cib: Element) -> None:
 
     def simulate_move(cib: Element) -> str:
         """Return where the address would go for a location score of 50; empty if it stays."""
-        alone = scheduler.unplaced(cib)
+        alone = scheduler.copy_without_locations(cib)
         for primitive in alone.iter("primitive"):
             if primitive.get("id") != "ClusterIP":  # no other resource may hold it back
                 scheduler.set_meta(primitive, {"resource-stickiness": "0"})
         for place in lab:
-            preferred = scheduler.liked(alone, "ClusterIP", place.name, 50)
+            preferred = scheduler.copy_with_preference(alone, "ClusterIP", place.name, 50)
             for operation in scheduler.simulate(node, preferred).operations:
                 if operation.resource == "ClusterIP" and operation.task == "start":
                     return operation.node
@@ -281,9 +281,11 @@ def _require_one_instance(lab: Lab, cib: Element) -> None:
         for name, resource in resources.items()
         if resource.params.get("ip") == str(lab.virtual_ip)
     ]
-    fresh = scheduler.simulate(node, scheduler.all_restarted(scheduler.unplaced(cib)))
+    fresh = scheduler.simulate(node, scheduler.all_restarted(scheduler.copy_without_locations(cib)))
     starts = [op.resource for op in fresh.operations if op.task == "start"]
-    starts = [instance for instance in starts if resource_tree.primitive_of(instance) in names]
+    starts = [
+        instance for instance in starts if resource_tree.strip_instance_number(instance) in names
+    ]
     with hinted(lambda: hint_at_second_resource(lab)):
         require(
             len(starts) <= 1,
@@ -340,11 +342,11 @@ def _require_clean_stop(lab: Lab, cib: Element) -> None:
 def test_no_leftovers(lab: Lab, cib: Element) -> None:
     """No constraint ties the address to a node"""
     opt_in.require_every_node(lab, cib, "ClusterIP")
-    ties = effective.locations(lab.nodes[0], cib, "ClusterIP")
+    ties = effective.find_effective_locations(lab.nodes[0], cib, "ClusterIP")
     # In a group, Apache's preferences count for the address too. Chapter 05 judges them.
     of_apache = [
         constraint["id"]
-        for constraint in pacemaker.constraints(cib)
+        for constraint in pacemaker.list_constraints(cib)
         if constraint.get("rsc") == "WebSite"
     ]
     ties = [name for name in ties if name not in of_apache]

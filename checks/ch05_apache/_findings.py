@@ -136,7 +136,7 @@ def explain_order(cib: Element) -> Finding | None:
 
 def explain_timeout(cib: Element, now: object) -> Finding:
     """Explain a default timeout that is missing, too short or too long."""
-    written = pacemaker.nvpairs(cib, "op_defaults").get("timeout")
+    written = pacemaker.get_nvpairs(cib, "op_defaults").get("timeout")
     symptom = f"The task asks for a default timeout of 240 s, but operations get {now}."
     if written is None:
         sentence = add_cause(symptom, "`op_defaults` has no `timeout`")

@@ -32,7 +32,7 @@ def start_over(lab: Lab) -> None:
     confirm_start_over(lab, HAS_WORK)
     undo_experiments(lab, any_chapter=True)
     _replace_overlapping_lines(lab)
-    cib_edits.forget(lab.nodes[0], "WebSite", "Mistake")
+    cib_edits.remove_from_cluster(lab.nodes[0], "WebSite", "Mistake")
     until.gone(lab.nodes[0], "WebSite", "Mistake")
     _open_port(lab)
 

@@ -48,7 +48,7 @@ def _list_move_constraints(lab: Lab) -> list[str]:
     """Return the ids of the constraints that `move` and `ban` have left."""
     ids = [
         constraint.get("id", "")
-        for constraint in pacemaker.constraints(pacemaker.cib(lab.nodes[0]))
+        for constraint in pacemaker.list_constraints(pacemaker.cib(lab.nodes[0]))
     ]
     return [name for name in ids if name.startswith("cli-")]
 

@@ -168,7 +168,7 @@ def _list_what_ifs(names: list[str], holder: str | None) -> list[WhatIf]:
         return lambda cib: scheduler.only_on(cib, resource, name)
 
     def stop(resource: str) -> Callable[[Element], Element]:
-        return lambda cib: scheduler.stopped(cib, resource)
+        return lambda cib: scheduler.copy_with_stopped(cib, resource)
 
     first, second = names[:2]
     spare = next(name for name in names if name != holder)
@@ -213,7 +213,7 @@ def test_colocation(lab: Lab, cib: Element) -> None:
         raise Unobserved("the address of chapter 04", "no resource ClusterIP")
 
     def simulate(what_if: WhatIf, cib: Element) -> Placement:
-        changed = what_if.change(scheduler.unplaced(cib))
+        changed = what_if.change(scheduler.copy_without_locations(cib))
         after = scheduler.simulate(lab.nodes[0], changed).after(now)
         address, apache = after.get("ClusterIP"), after.get("WebSite")
         wanted_address, _ = what_if.want
@@ -276,13 +276,13 @@ def test_order(lab: Lab, cib: Element) -> None:
         return _findings.explain_order(cib) or blame_settings(
             "If the address failed, the cluster would not stop Apache, restart the address, and "
             "only then start Apache.",
-            causes.advice(cib, lambda other: simulate_recovery(other).in_order(*steps)),
+            causes.advice(cib, lambda other: simulate_recovery(other).is_in_order(*steps)),
         )
 
     transition = simulate_recovery(cib)
     complete = len(transition.operations) >= len(steps)
     require(
-        transition.in_order(*steps),
+        transition.is_in_order(*steps),
         expected=f"one after the other: {', '.join(f'{task} {name}' for name, task in steps)}",
         observed=f"{transition}, in another order" if complete else str(transition),
         command=(
@@ -350,10 +350,12 @@ def test_operation_defaults(lab: Lab) -> None:
 def test_no_leftovers(lab: Lab, cib: Element) -> None:
     """No constraint ties Apache to a node, such as those that `move` and `ban` leave behind"""
     opt_in.require_every_node(lab, cib, "WebSite")
-    constraints = {constraint["id"]: constraint for constraint in pacemaker.constraints(cib)}
+    constraints = {constraint["id"]: constraint for constraint in pacemaker.list_constraints(cib)}
     from_cli = [name for name in constraints if name.startswith("cli-")]
     handwritten = [
-        name for name in effective.locations(lab.nodes[0], cib, "WebSite") if name not in from_cli
+        name
+        for name in effective.find_effective_locations(lab.nodes[0], cib, "WebSite")
+        if name not in from_cli
     ]
     ties = [name for name in handwritten if _can_outweigh_stickiness(lab, cib, [name])]
     if not ties and len(handwritten) > 1 and _can_outweigh_stickiness(lab, cib, handwritten):
@@ -387,12 +389,12 @@ def test_no_leftovers(lab: Lab, cib: Element) -> None:
 def _can_outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bool:
     """Tell whether these location constraints would take Apache away from some node."""
     node = lab.nodes[0]
-    free = scheduler.managed(scheduler.unplaced(cib))
+    free = scheduler.copy_with_all_managed(scheduler.copy_without_locations(cib))
     for option, value in trial_resources.HARMLESS_OPTIONS.items():
         scheduler.set_option(free, option, value)
     for place in lab:
-        moved = scheduler.carried_out(node, scheduler.only_on(free, "WebSite", place.name))
-        tied = scheduler.unplaced(moved)
+        moved = scheduler.apply_transition(node, scheduler.only_on(free, "WebSite", place.name))
+        tied = scheduler.copy_without_locations(moved)
         for location in cib.iter("rsc_location"):
             if location.get("id") in locations:
                 next(tied.iter("constraints")).append(copy.deepcopy(location))

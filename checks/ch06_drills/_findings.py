@@ -92,7 +92,7 @@ def _explain_constraints(node: Node, sentence: str) -> Finding | None:
     cib = pacemaker.cib(node)
     ids: set[str] = set()
     for resource in ("WebSite", "ClusterIP"):
-        ids.update(effective.locations(node, cib, resource))
+        ids.update(effective.find_effective_locations(node, cib, resource))
     quoted = []
     for line in lines:
         words = line.split()  # location ID RESOURCE …
@@ -147,7 +147,7 @@ def explain_threshold(node: Node, cib: Element, first: str, second: str) -> Find
 
 def explain_failure_timeout(cib: Element, value: str, longest: float) -> Finding:
     """Explain a wrong `failure-timeout`; `longest` is the longest timeout of an operation, in s."""
-    seconds = pacemaker.milliseconds(value) / 1000
+    seconds = pacemaker.parse_duration(value) / 1000
     forgets = f"the cluster forgets a failure of WebSite after {seconds:g} s"
     if not seconds:
         sentence = "The failures of WebSite count for ever."
@@ -177,7 +177,7 @@ def explain_token(node: Node, total: str, low: float, high: float) -> Finding:
     sentence = f"On {node.name}, token + consensus is {total}, which is {limit}."
     tokens_in_files = {member.name: _read_token_in_file(member) for member in node.lab}
     token_in_file = tokens_in_files[node.name]
-    command = f"grep -E 'token|consensus' {corosync.file_read(node)}; {TIMEOUTS}"
+    command = f"grep -E 'token|consensus' {corosync.find_config_path(node)}; {TIMEOUTS}"
     if len(set(tokens_in_files.values())) > 1:
         values = listed(
             f"{value or 'missing'} on {name}" for name, value in tokens_in_files.items()

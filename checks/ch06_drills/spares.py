@@ -60,7 +60,7 @@ def _read_agent_error(node: Node, latest: float) -> str:
 
 def _read_first_failure(node: Node) -> str:
     """Return the first operation that failed on the node, with its reason; empty if none did."""
-    root = pacemaker.result(node.check_output("crm_mon -1 --output-as=xml"))
+    root = pacemaker.parse_result(node.check_output("crm_mon -1 --output-as=xml"))
     for failure in root.iterfind("./failures/failure"):
         if failure.get("node") == node.name:
             reason = failure.get("exitreason") or failure.get("exitstatus")

@@ -174,8 +174,8 @@ def test_watched(lab: Lab) -> None:
     )
     # A drill tests Apache's monitor. None tests that of the address, so we ask the scheduler.
     first = lab.nodes[0]
-    fresh = scheduler.all_restarted(scheduler.unplaced(pacemaker.cib(first)))
-    require_recovery(scheduler.graph(first, fresh), "ClusterIP")
+    fresh = scheduler.all_restarted(scheduler.copy_without_locations(pacemaker.cib(first)))
+    require_recovery(scheduler.compute_graph(first, fresh), "ClusterIP")
 
 
 @pytest.mark.check(
@@ -211,7 +211,7 @@ def test_service_killed(lab: Lab, cib: Element, killed: Injected) -> None:
 def test_threshold(lab: Lab, cib: Element) -> None:
     """Pacemaker's scheduler restarts Apache in place after one failure and moves it after two"""
     home = until.held(lab)
-    clean_cib = scheduler.without_failures(cib)
+    clean_cib = scheduler.copy_without_failures(cib)
     failure = f"WebSite_monitor_{_read_monitor_interval(lab, cib)}@{home}=7"  # 7: OCF_NOT_RUNNING
 
     def simulate_failures(failures: int) -> str:
@@ -235,8 +235,8 @@ def test_threshold(lab: Lab, cib: Element) -> None:
         says=lambda: _findings.explain_threshold(lab.nodes[0], cib, after_first, after_second),
     )
     value = effective.meta(lab.nodes[0], "WebSite", "failure-timeout")
-    failure_timeout = pacemaker.milliseconds(value) / 1000
-    longest = max(effective.timeouts(lab.nodes[0], cib).values()) / 1000
+    failure_timeout = pacemaker.parse_duration(value) / 1000
+    longest = max(effective.compute_timeouts(lab.nodes[0], cib).values()) / 1000
     require(
         longest < failure_timeout <= DAY,
         expected=(

@@ -145,7 +145,7 @@ def explain_no_device(node: Node, targets: list[str]) -> Finding:
                 "use the agent `fence_xvm`",
                 command=f"{show}; stonith_admin --list-installed",
             )
-        if ids := effective.locations(node, cib, name):
+        if ids := effective.find_effective_locations(node, cib, name):
             hint = "a node cannot use a device that is banned from it, so "
             if bans := [f"`{ban}`" for ban in ids if _has_negative_score(cib, ban)]:
                 sentence = add_cause(sentence, f"{name} is banned by {listed(bans)}")
@@ -304,7 +304,7 @@ def explain_fencing_off(node: Node) -> Finding:
     options = _read_options(node)
     sentence = f"The cluster would not fence {node.name} if it stopped answering"
     name = "fencing-enabled" if "fencing-enabled" in options else "stonith-enabled"
-    if pacemaker.truth(options.get(name, "true")):
+    if pacemaker.parse_boolean(options.get(name, "true")):
         return Finding(f"{sentence}.", command=PROPERTIES)
     cause = f"`{name}` is `{options[name]}`"
     sets = pacemaker.cib(node).findall(f".//crm_config/*/nvpair[@name='{name}']/..")

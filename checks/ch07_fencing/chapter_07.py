@@ -38,7 +38,7 @@ HAS_WORK = "test -x /usr/sbin/fence_xvm"
 def missing(lab: Lab) -> dict[str, object]:
     """Return whether fencing is on, and the nodes without a device; empty if all is well."""
     first, *others = lab.nodes
-    is_enabled = fencing.enabled(first)
+    is_enabled = fencing.is_enabled(first)
     without = [node.name for node in others if not stonith.list_devices_for(first, node.name)]
     if is_enabled and not without:
         return {}
@@ -121,15 +121,17 @@ def _repair_devices(lab: Lab) -> bool:
     if broken and (saved := first.run("cat %s", _BEFORE).stdout):
         configuration = cib_edits.read(first)
         planted = first.run("cat %s", _PLANTED).stdout
-        if planted and cib_edits.changed(pacemaker.parse(planted, "configuration"), configuration):
+        if planted and cib_edits.list_changed(
+            pacemaker.parse(planted, "configuration"), configuration
+        ):
             print(
-                f"Your changes since our fault are saved in {cib_edits.keep(first, configuration)}."
+                f"Your changes since our fault are saved in {cib_edits.save_backup(first, configuration)}."
             )
-        saved_objects = cib_edits.objects(pacemaker.parse(saved, "configuration"))
+        saved_objects = cib_edits.index_objects(pacemaker.parse(saved, "configuration"))
         devices = stonith.read_devices(first)
         for name, element in saved_objects.items():
             if element.get("class") == "stonith" or name in devices:
-                cib_edits.put_back(configuration, element)
+                cib_edits.restore_object(configuration, element)
         if added := sorted(devices.keys() - saved_objects.keys()):
             cib_edits.remove(configuration, added)
             print(f"Your earlier devices are back, in place of {', '.join(added)}.")

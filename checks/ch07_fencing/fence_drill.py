@@ -252,7 +252,7 @@ def drill_node(lab: Lab, victim: Node, *, served: bool) -> Drill:
     survivors = tuple(node for node in lab if node.name != name)
     others = [node.name for node in survivors]
     other = survivors[0]
-    since, clock = fencing.clock(other), ClockWatch()
+    since, clock = fencing.read_clock(other), ClockWatch()
     observer = Observer(lab)
     machines = Machines(lab, victim, time.monotonic())
     with ExitStack() as at_end:
@@ -312,7 +312,7 @@ def _ask_fencers(
 
     The caller must retry, because a minority may fence a survivor at any moment.
     """
-    events = fencing.history(survivors[0], since)
+    events = fencing.read_history(survivors[0], since)
     lines = [line for node in survivors for line in stonith.read_attempts(node, victim, since)]
     return events, tuple(lines)
 
@@ -322,14 +322,14 @@ def _cut_off(
 ) -> str:
     """Let a node hang, and cut it off until it is fenced and another node holds the address.
 
-    `since` is the time on the survivors when the drill began (`fencing.clock`). Returns the first
+    `since` is the time on the survivors when the drill began (`fencing.read_clock`). Returns the first
     step that did not happen in time; empty if all did."""
     name = victim.name
     others = [node.name for node in survivors]
 
     def was_fenced() -> bool:
         """Tell whether the history on another node has a successful fencing of the victim."""
-        events = fencing.history(survivors[0], since)
+        events = fencing.read_history(survivors[0], since)
         return any(event.target == name and event.status == "success" for event in events)
 
     # With its executor frozen, the node cannot stop its resources, so only fencing helps. Its

@@ -7,7 +7,7 @@ The chapter uses `disable` to start over; tests and `tools/campaign.py` also use
 import secrets
 
 from halab.cluster import cib_edits, corosync, fencing, pacemaker
-from halab.cluster.fencing import delay
+from halab.cluster.fencing import compute_boot_delay
 from halab.core.errors import StudentError
 from halab.core.timeouts import eventually
 from halab.lab.fence_device import FenceDevice
@@ -54,7 +54,7 @@ def enable(lab: Lab) -> None:
     Raises DeadlinePassed when a node does not get every node's power status from the device."""
     first = lab.nodes[0]
     key = secrets.token_bytes(KEY_BYTES)
-    seconds = delay(*corosync.timeouts(corosync.cmap(first)))
+    seconds = compute_boot_delay(*corosync.timeouts(corosync.cmap(first)))
     lab.each(lambda node: _prepare(node, key, seconds))
     FenceDevice(lab).start(key)
     if NAME not in stonith.read_devices(first):
@@ -80,10 +80,10 @@ def disable(lab: Lab) -> None:
     # crm_attribute refuses a property that stands in several sets.
     path = "configuration/crm_config/*/nvpair[@name='stonith-enabled']"
     if len(pairs := pacemaker.cib(first).findall(path)) > 1:
-        cib_edits.forget(first, *(pair.get("id", "") for pair in pairs[1:]))
+        cib_edits.remove_from_cluster(first, *(pair.get("id", "") for pair in pairs[1:]))
     first.check_output(ENABLED, "false")
     first.run("cibadmin --delete-all --force --xpath //fencing-topology", timeout=20)
-    cib_edits.forget(first, *pacemaker.status(first).devices)
+    cib_edits.remove_from_cluster(first, *pacemaker.status(first).devices)
     eventually(
         lambda: not pacemaker.status(first).devices,
         within="resource",

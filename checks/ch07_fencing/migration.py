@@ -77,7 +77,7 @@ def _remove_our_devices(lab: Lab) -> str:
         return ""
     member = next(iter(notes.healthy(lab)), first)  # after the lie, the first is no member
     configuration = cib_edits.read(member)
-    removed = sorted(OURS & cib_edits.objects(configuration).keys())
+    removed = sorted(OURS & cib_edits.index_objects(configuration).keys())
     for topology in configuration.findall("fencing-topology"):
         if any(OURS.intersection(level.get("devices", "").split(",")) for level in topology):
             configuration.remove(topology)

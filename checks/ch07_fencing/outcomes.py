@@ -42,7 +42,7 @@ class MachinesBefore:
 def observe_machines(lab: Lab) -> MachinesBefore:
     """Return the state of the machines before a cell, to find out later which have restarted."""
     runs = {node.name: lab.hypervisor.pid(node.name) for node in lab}
-    return MachinesBefore(runs, fencing.clock(lab.node(1)))
+    return MachinesBefore(runs, fencing.read_clock(lab.node(1)))
 
 
 def list_power_losses(watch: Watch[MachinesBefore]) -> list[str]:
@@ -53,7 +53,7 @@ def list_power_losses(watch: Watch[MachinesBefore]) -> list[str]:
 
 def _read_fencing_result(watch: Watch[MachinesBefore], target: Node) -> str:
     """Return the latest result for this node in the second node's fencing history."""
-    events = fencing.history(watch.lab.node(2), watch.prepared.clock)
+    events = fencing.read_history(watch.lab.node(2), watch.prepared.clock)
     return next((event.status for event in events if event.target == target.name), "nothing")
 
 

@@ -42,7 +42,7 @@ def set_aside(lab: Lab) -> None:
         if student_devices == [NAME]:
             return
         key = stonith.find_key_file(member)
-        cib_edits.forget(member, *student_devices)
+        cib_edits.remove_from_cluster(member, *student_devices)
         member.check_output(PRIMITIVE, NAME, key, build_host_map(lab))
         announce(
             f"replaced {', '.join(student_devices)} by one device, {NAME}, for this experiment"

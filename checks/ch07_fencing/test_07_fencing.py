@@ -435,7 +435,7 @@ def test_enabled(lab: Lab) -> None:
     _require_devices(lab)
     require_on_every_node(
         lab,
-        lambda node: bool(fencing.planned(node, node.name)) or "would not be fenced",
+        lambda node: bool(fencing.predict_action(node, node.name)) or "would not be fenced",
         True,
         expected="fenced when it stops answering",
         command="crm_simulate --live-check --run --quorum true --node-fail NAME",
@@ -463,7 +463,7 @@ def _find_short_timeout(node: Node) -> str:
         if name not in values:
             name, values = option, options
         # The fencer rounds a timeout to whole seconds.
-        if 0 < pacemaker.milliseconds(values.get(name, "")) < TOO_SHORT_TIMEOUT + 500:
+        if 0 < pacemaker.parse_duration(values.get(name, "")) < TOO_SHORT_TIMEOUT + 500:
             return f"{name}={values[name]}"
     return ""
 
@@ -483,10 +483,10 @@ def test_cold_start(lab: Lab) -> None:
         grace = options.get("dc-deadtime", GRACE)
         startup_fencing = options.get("startup-fencing", "true")
         properties = {}
-        is_short = pacemaker.milliseconds(grace) < pacemaker.milliseconds(GRACE)
+        is_short = pacemaker.parse_duration(grace) < pacemaker.parse_duration(GRACE)
         if is_short and not _would_wait_for_all(node):
             properties["dc-deadtime"] = grace
-        if not pacemaker.truth(startup_fencing):
+        if not pacemaker.parse_boolean(startup_fencing):
             properties["startup-fencing"] = startup_fencing
         return properties
 
@@ -508,9 +508,11 @@ def _would_wait_for_all(node: Node) -> bool:
     Then there is no quorum, and so no fencing, before all nodes have joined. Only the file counts,
     and not what corosync has loaded now.
     """
-    if "wait_for_all" not in node.run("cat %s", corosync.file_read(node)).stdout:
+    if "wait_for_all" not in node.run("cat %s", corosync.find_config_path(node)).stdout:
         return False  # so most clusters need no trial start
-    started = corosync.settings(trial_start.run(node, "corosync.service", corosync.ASK))
+    started = corosync.parse_settings(
+        trial_start.run(node, "corosync.service", corosync.SETTINGS_COMMAND)
+    )
     return "quorum.wait_for_all" in started
 
 

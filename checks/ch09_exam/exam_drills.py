@@ -120,7 +120,7 @@ class Site:
         with probe:
             wait_for(lambda: probe.now, every=FAST_POLL)
             progress_events.report_step(f"killing Apache on {victim.name}")
-            begun = fencing.clock(victim)
+            begun = fencing.read_clock(victim)
             victim.run(KILL)
             killed = probe.clock
             ended = probe.await_page(killed)

@@ -24,7 +24,7 @@ class WhatIfs:
     def __init__(self, lab: Lab, spec: Specification, cib: Element) -> None:
         self.node, self.spec = lab.nodes[0], spec
         self.names = [node.name for node in lab]
-        self.cib = scheduler.without_failures(cib)
+        self.cib = scheduler.copy_without_failures(cib)
         status = pacemaker.status(self.node)
         self.places = status.places
         #: The resources besides the site and the fence devices.
@@ -70,7 +70,7 @@ class WhatIfs:
                 self.node, self.cib, *self._inject_failure(address, monitor)
             )
             address_stops = _has_operation(transition, address, "stop")
-            if address_stops and not transition.in_order((web, "stop"), (address, "stop")):
+            if address_stops and not transition.is_in_order((web, "stop"), (address, "stop")):
                 return "when the address fails and restarts, Apache does not stop first"
         return ""
 
@@ -80,7 +80,7 @@ class WhatIfs:
         home = self.places.get(web)
         if not home:
             return ""
-        moved = scheduler.carried_out(self.node, self.cib, *self._inject_failure(web, monitor))
+        moved = scheduler.apply_transition(self.node, self.cib, *self._inject_failure(web, monitor))
         later = f"--set-datetime={recovery.read_clock() + MUCH_LATER:%Y-%m-%d %H:%M:%SZ}"
         if scheduler.simulate(self.node, moved, later).after({}).get(web) == home:
             return f"the site would move back to {home} without a cleanup, when the failure expires"
@@ -95,12 +95,12 @@ class WhatIfs:
         for heir in [name for name in self.names if name != preferred]:
             # The site begins on the heir. It may move on while the preferred node is away.
             state = self.simulate_restart()
-            away = scheduler.liked(self.cib, address, preferred, -1_000_000)
+            away = scheduler.copy_with_preference(self.cib, address, preferred, -1_000_000)
             place = None
             for rules in (scheduler.only_on(self.cib, address, heir), away):
                 state = _combine_cibs(rules, state)
                 place = scheduler.simulate(self.node, state).after({web: place})[web]
-                state = scheduler.carried_out(self.node, state)
+                state = scheduler.apply_transition(self.node, state)
             state = _combine_cibs(self.cib, state)
             if not place:
                 continue
@@ -118,13 +118,15 @@ class WhatIfs:
         home = self.places.get(address)
         if not home:
             return ""
-        lost = scheduler.graph(self.node, self.cib, "--node-fail", home)
+        lost = scheduler.compute_graph(self.node, self.cib, "--node-fail", home)
         if starts_unfenced(lost, address):
             return f"when {home} stops answering, the address does not wait for the fencing"
-        if not pacemaker.truth(effective.options(self.node, self.cib).get("startup-fencing", "1")):
+        if not pacemaker.parse_boolean(
+            effective.options(self.node, self.cib).get("startup-fencing", "1")
+        ):
             return "nodes that have just started take over from a silent node without fencing it"
         # Without fencing, the scheduler shows whether it takes a failed stop for a stop.
-        leaving = scheduler.shutting_down(self.cib, home)
+        leaving = scheduler.copy_with_shutdown(self.cib, home)
         scheduler.set_option(leaving, "stonith-enabled", "false")
         transition = scheduler.simulate(
             self.node, leaving, "--op-inject", f"{address}_stop_0@{home}=1"
@@ -157,6 +159,6 @@ def starts_unfenced(graph: Element, resource: str) -> bool:
     fencing = graph.find("./synapse/action_set/crm_event[@operation='stonith']")
     if fencing is None:
         return False
-    waiting = scheduler.reachable(successors, fencing.get("id", ""))
+    waiting = scheduler.find_reachable(successors, fencing.get("id", ""))
     starts = graph.iterfind(f"./synapse/action_set/rsc_op[@operation_key='{resource}_start_0']")
     return any(start.get("id") not in waiting for start in starts)

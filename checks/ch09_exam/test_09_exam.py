@@ -114,7 +114,7 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
         return {
             "name": corosync.cmap(node).get("totem.cluster_name"),
             "nodes ready": len(ready),
-            "votes for quorum": corosync.needed(node),
+            "votes for quorum": corosync.read_quorum_votes(node),
             "stops without quorum": options.get("no-quorum-policy") not in ("ignore", "freeze"),
         }
 
@@ -167,7 +167,7 @@ def test_cluster(lab: Lab, spec: Specification) -> None:
         ),
     )
     first = lab.nodes[0]
-    without_quorum = scheduler.without_quorum(scheduler.all_restarted(pacemaker.cib(first)))
+    without_quorum = scheduler.copy_without_quorum(scheduler.all_restarted(pacemaker.cib(first)))
     started = set(scheduler.simulate(first, without_quorum).after({}))
     started -= set(pacemaker.status(first).devices)  # a fence device needs no quorum
     require(
@@ -184,7 +184,10 @@ def test_encrypted(lab: Lab) -> None:
     """The cluster's traffic is encrypted"""
     require_on_every_node(
         lab,
-        lambda node: corosync.encrypts(corosync.cmap(node)) and corosync.encrypted(node) > 0,
+        lambda node: (
+            corosync.is_encrypting(corosync.cmap(node))
+            and corosync.count_encrypted_packets(node) > 0
+        ),
         True,
         expected="corosync sends encrypted packets",
         command="corosync-cmapctl totem.crypto",
@@ -192,7 +195,7 @@ def test_encrypted(lab: Lab) -> None:
     )
     require_on_every_node(
         lab,
-        lambda node: corosync.encrypts(_read_next_cmap(node)),
+        lambda node: corosync.is_encrypting(_read_next_cmap(node)),
         True,
         expected="corosync also encrypts after its next start",
         command="cat /etc/corosync/corosync.conf",
@@ -306,18 +309,18 @@ def test_together(lab: Lab, spec: Specification, cib: Element) -> None:
     places = pacemaker.status(first).places
     here = places[address] or ""
     there = next(node.name for node in lab if node.name != here)
-    moved = scheduler.only_on(scheduler.unplaced(cib), address, there)
+    moved = scheduler.only_on(scheduler.copy_without_locations(cib), address, there)
     steps = ((web, "stop"), (address, "stop"), (address, "start"), (web, "start"))
     apart = scheduler.simulate(first, scheduler.only_on(moved, web, here)).after(places)
     move = scheduler.simulate(first, moved)
     wrong = ""
-    if move.in_order((web, "start"), (address, "start")):
+    if move.is_in_order((web, "start"), (address, "start")):
         wrong = "Apache starts first, and the address after it"
     elif apart[web] and not apart[address]:
         wrong = "Apache could run without the address"
     elif apart[web] not in (None, apart[address]):
         wrong = "Apache could run on another node than the address"
-    elif not move.in_order(*steps):
+    elif not move.is_in_order(*steps):
         wrong = "when the address moves, Apache does not stop first and start last"
     else:
         wrong = WhatIfs(lab, spec, cib).check_address_failure()
@@ -335,11 +338,11 @@ def test_preferred(lab: Lab, spec: Specification, cib: Element) -> None:
     """After a start of all nodes, the site runs on the preferred node"""
     started = WhatIfs(lab, spec, cib).simulate_restart()
     for device in stonith.read_devices(lab.nodes[0]):
-        started = scheduler.stopped(started, device)
+        started = scheduler.copy_with_stopped(started, device)
     # Among equal scores, the scheduler takes the node with the fewest resources. So we also ask
     # with another resource on the preferred node.
     busy = scheduler.only_on(started, "what-if", spec.preferred)
-    busy = scheduler.liked(busy, "what-if", spec.preferred, 1)
+    busy = scheduler.copy_with_preference(busy, "what-if", spec.preferred, 1)
     scheduler.set_meta(scheduler.add_dummy(busy, "what-if"), {"priority": "INFINITY"})
     possible_places = set()
     for case in (started, busy):

@@ -221,7 +221,7 @@ def viewer_reads(node: Node, _: object) -> Finding | None:
 def viewer_wrote(cib: Element) -> Finding | None:
     """Explain ACLs that are switched off."""
     pairs = cib.iterfind(".//crm_config//nvpair[@name='enable-acl']")
-    if any(pacemaker.truth(pair.get("value", "false")) for pair in pairs):
+    if any(pacemaker.parse_boolean(pair.get("value", "false")) for pair in pairs):
         return None
     return Finding(
         "The user viewer could change the configuration, because ACLs are switched off.",

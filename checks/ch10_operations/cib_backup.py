@@ -92,5 +92,5 @@ def _collect(parent: Element, place: str, found: set[str]) -> None:
 
 def _matters(name: str, value: str) -> bool:
     if name in SWITCHED_OFF:
-        return pacemaker.truth(value)
+        return pacemaker.parse_boolean(value)
     return name not in IGNORED and (name, value.lower()) not in DEFAULTS

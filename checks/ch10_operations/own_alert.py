@@ -73,7 +73,7 @@ def _pairs(element: Element, which: str) -> dict[str, str]:
 
 
 def _enabled(element: Element) -> bool:
-    return pacemaker.truth(_pairs(element, "meta").get("enabled", "true"))
+    return pacemaker.parse_boolean(_pairs(element, "meta").get("enabled", "true"))
 
 
 def unselected(known: list[Call]) -> list[str]:

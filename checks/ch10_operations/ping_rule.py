@@ -14,10 +14,10 @@ DAMPEN = "5s"
 
 def stays_on(node: Node, cib: Element) -> bool:
     """Whether the site, once it runs on this node, would stay there when its pingd falls to 0."""
-    placed = scheduler.only_on(scheduler.never_started(cib, "Site"), "Site", node.name)
+    placed = scheduler.only_on(scheduler.copy_without_history(cib, "Site"), "Site", node.name)
     if scheduler.simulate(node, placed).after({}).get(ADDRESS) != node.name:
         return False  # it never gets there, which is the finding of another check
-    cut_off = scheduler.carried_out(node, placed)
+    cut_off = scheduler.apply_transition(node, placed)
     for constraint in cut_off.findall("./configuration/constraints/*"):
         if constraint.get("id", "").startswith("what-if-"):
             scheduler.remove(constraint)
@@ -44,7 +44,7 @@ def delay(node: Node, cib: Element) -> float:
     delays = []
     for ping in _pings(node, cib):
         if ping.monitors:
-            dampen = pacemaker.milliseconds(ping.params.get("dampen", DAMPEN))
+            dampen = pacemaker.parse_duration(ping.params.get("dampen", DAMPEN))
             delays.append((ping.monitors[0].interval + dampen) / 1000)
     return min(delays, default=0)
 

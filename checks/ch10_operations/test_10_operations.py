@@ -71,7 +71,7 @@ def test_healthy(lab: Lab) -> None:
 @check(2, "a group starts its members from left to right", "the address must come first", GROUPS)
 def test_group(cib: Element) -> None:
     """The group Site has the address, and after it Apache"""
-    members = resource_tree.members(cib, "Site")
+    members = resource_tree.list_member_ids(cib, "Site")
     if {"ClusterIP", "WebSite"} <= set(members):
         needs_met()
     require(
@@ -84,7 +84,7 @@ def test_group(cib: Element) -> None:
     loose = []
     for pair in cib.iterfind(".//group[@id='Site']/meta_attributes/nvpair"):
         name, value = pair.get("name"), pair.get("value", "true")
-        if name in ("ordered", "collocated") and not pacemaker.truth(value):
+        if name in ("ordered", "collocated") and not pacemaker.parse_boolean(value):
             loose.append(f"{name}={value}")
     require(
         not loose,
@@ -229,7 +229,7 @@ def _require_none(flaws: dict[str, own_agent.Flaw], *, expected: str, command: s
 )
 def test_downloads(lab: Lab, cib: Element) -> None:
     """The cluster runs your agent as the last member of the site, and a client gets the files"""
-    first, members = lab.nodes[0], resource_tree.members(cib, "Site")
+    first, members = lab.nodes[0], resource_tree.list_member_ids(cib, "Site")
     if "Downloads" in members and chapter_10.has_files(lab):
         needs_met()
     last = effective.resources(first, cib, first.name).get(members[-1])

@@ -54,7 +54,7 @@ def _require_clone(lab: Lab, cib: Element, name: str) -> effective.Resource:
     """The cluster runs this resource on every node."""
     first = lab.nodes[0]
     require_soon(
-        lambda: resource_tree.places(pacemaker.status(first), name),
+        lambda: resource_tree.list_active_nodes(pacemaker.status(first), name),
         lambda places: len(places) == len(lab.nodes),
         within="resource",
         expected=f"the cluster runs {name} on every node",
@@ -62,7 +62,7 @@ def _require_clone(lab: Lab, cib: Element, name: str) -> effective.Resource:
         says=lambda _: clone_findings.explain_ban(lab, name),
     )
     require(
-        name in resource_tree.members(cib, f"{name}Clone"),
+        name in resource_tree.list_member_ids(cib, f"{name}Clone"),
         expected=f"a clone {name}Clone around {name}",
         observed=[one.get("id") for one in cib.iter("clone")],
         command="crm configure show type:clone",
@@ -445,7 +445,7 @@ def test_with_proxy(lab: Lab, proxy_stopped: Findings) -> None:
     _require_left(lab, proxy_stopped, "pacemaker", "crm configure show type:colocation")
     # The drill has stopped HAProxy. What follows its death is up to the monitor.
     first = lab.nodes[0]
-    cib = scheduler.without_failures(pacemaker.cib(first))
+    cib = scheduler.copy_without_failures(pacemaker.cib(first))
     done = scheduler.simulate(
         first, cib, *recovery.build_failure_options(lab, cib, "Proxy")
     ).operations

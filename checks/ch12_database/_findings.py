@@ -145,7 +145,7 @@ def order_flaw(cib: Element) -> Cause | None:
         if (first, then) not in wanted:
             return None
         missing.discard((first, then))
-        if pacemaker.truth(order.get("symmetrical", "true")):
+        if pacemaker.parse_boolean(order.get("symmetrical", "true")):
             symmetrical.append(name)
     clauses, steps = [], []
     if missing:
@@ -180,7 +180,7 @@ def kept_from(node: Node, cib: Element, heir: str) -> Finding:
     """The location constraints of which each alone prevents a switchover."""
     found = []
     for one in cib.iter("rsc_location"):
-        trial = scheduler.unplaced(cib)
+        trial = scheduler.copy_without_locations(cib)
         trial.findall("./configuration/constraints")[0].append(copy.deepcopy(one))
         if switchover.flaw_of_switch(node, trial, heir):
             found.append(one.get("id", ""))

@@ -37,7 +37,7 @@ def _shorten_election(node: Node) -> None:
     """Chapter 07 accepts any long dc-deadtime, but a cold start waits for all of it."""
     option = "crm_attribute --type crm_config --name dc-deadtime"
     value = node.run(f"{option} --query --quiet").stdout.strip()
-    if value and pacemaker.milliseconds(value) > 30_000:
+    if value and pacemaker.parse_duration(value) > 30_000:
         node.check_output(f"{option} --update 20s")
         until.idle(node)
         print(f"Your dc-deadtime of {value} would delay the cold start, so we have set 20s.")

@@ -9,7 +9,7 @@ from ..common.promotions import can_complete, copy_with_primary, index_steps, wa
 
 def flaw_of_switch(node: Node, cib: Element, heir: str) -> str:
     """What would go wrong if this standby became the primary; empty if nothing."""
-    graph = scheduler.graph(node, copy_with_primary(cib, heir))
+    graph = scheduler.compute_graph(node, copy_with_primary(cib, heir))
     steps = index_steps(graph)
     if not steps.keys() >= {
         ("DbIP", "stop"),

@@ -234,7 +234,7 @@ def test_address(lab: Lab, cib: Element) -> None:
     )
     expected = "at a planned switch: demote, stop the address; promote, start the address"
     cib = promotions.copy_as_managed(cib)  # maintenance is a finding of `healthy`
-    free = scheduler.unplaced(cib)
+    free = scheduler.copy_without_locations(cib)
     for heir in reversed([node.name for node in lab if node.name not in promoted]):
         wrong = switchover.flaw_of_switch(first, free, heir)
         require(
@@ -251,7 +251,9 @@ def test_address(lab: Lab, cib: Element) -> None:
             command="crm configure show type:location",
             says=partial(_findings.kept_from, first, cib, heir),
         )
-    steps = promotions.index_steps(scheduler.graph(first, promotions.copy_with_primary(free, None)))
+    steps = promotions.index_steps(
+        scheduler.compute_graph(first, promotions.copy_with_primary(free, None))
+    )
     require(
         ("DbIP", "stop") in steps and ("DbIP", "start") not in steps,
         expected="the address runs only on a primary",
@@ -262,7 +264,7 @@ def test_address(lab: Lab, cib: Element) -> None:
     restarted = promotions.copy_with_primary(recovery.copy_after_restart(cib), promoted[0])
     require(
         promotions.can_complete(
-            scheduler.graph(first, restarted), ("Db", "promote"), ("DbIP", "start")
+            scheduler.compute_graph(first, restarted), ("Db", "promote"), ("DbIP", "start")
         ),
         expected="after a stop of the whole cluster: start Db, promote it, start the address",
         observed="the cluster would not get that far",

@@ -95,7 +95,9 @@ def alone(node: Node, problem: str) -> Finding:
     """Why a member could not serve without the other one."""
     cib = pacemaker.cib(node)
     rules = {
-        one for name in ("ClusterIP", "WebSite") for one in effective.locations(node, cib, name)
+        one
+        for name in ("ClusterIP", "WebSite")
+        for one in effective.find_effective_locations(node, cib, name)
     }
     sentence, hint = f"{node.name} could not take over: {problem}.", ""
     if rules:

@@ -75,7 +75,7 @@ def link_cut(node: Node) -> Iterator[bool]:
 
     def all_stay() -> bool:
         with suppress(HalabError):
-            seen = corosync.members(corosync.cmap(first))
+            seen = corosync.parse_members(corosync.cmap(first))
             return all(seen.get(number) == "joined" for number in before)
         return _machines(node.lab) == machines  # a silent node is fenced, or only busy
 
@@ -194,7 +194,7 @@ def lose_each_other(lab: Lab) -> Split:
 def return_problem(node: Node) -> str:
     """The first thing that a member lacks after the split; empty if nothing."""
     if (state := read_service_state(node, "corosync")) != "active":
-        return f"corosync is {state}, {corosync.start_problem(node)}"
+        return f"corosync is {state}, {corosync.explain_failed_start(node)}"
     if problem := vote_problem(node):
         return problem
     if (count := links(node)) < 2:

@@ -20,7 +20,7 @@ from .membership import members, missing, until_whole
 
 def links(node: Node) -> int:
     """How many connected links this node has to the worst connected other member."""
-    known = corosync.links(corosync.cmap(node, "stats"))
+    known = corosync.parse_links(corosync.cmap(node, "stats"))
     own = int(corosync.cmap(node).get("runtime.votequorum.this_node_id", 0))
     others = [number for number in corosync.joined(node) if number != own]
     counts = [sum(up for (peer, _), up in known.items() if peer == one) for one in others]

@@ -20,8 +20,8 @@ def second_address(node: Node) -> str:
 
 
 def parse_settings(answer: str) -> dict[str, str]:
-    """`corosync.settings`, and the options of the quorum device."""
-    found = corosync.settings(answer)
+    """`corosync.parse_settings`, and the options of the quorum device."""
+    found = corosync.parse_settings(answer)
     for key, value in corosync.parse_cmap(answer).items():
         if key.startswith("quorum.device."):
             found[key] = value
@@ -29,16 +29,16 @@ def parse_settings(answer: str) -> dict[str, str]:
 
 
 def not_in_force(node: Node) -> dict[str, str]:
-    """As `corosync.not_in_force`, with the options of the quorum device."""
-    running = corosync.ask(node, corosync.ASK)
-    started = trial_start.run(node, "corosync.service", corosync.ASK)
-    return corosync.differing(parse_settings(started), parse_settings(running))
+    """As `corosync.find_pending_changes`, with the options of the quorum device."""
+    running = corosync.ask(node, corosync.SETTINGS_COMMAND)
+    started = trial_start.run(node, "corosync.service", corosync.SETTINGS_COMMAND)
+    return corosync.compare_settings(parse_settings(started), parse_settings(running))
 
 
 def shared(node: Node) -> str:
     """What a starting corosync must have in common with the running one (corosync.conf(5))."""
     options = corosync.cmap(node)
-    digest = node.run("sha256sum %s", corosync.key_file(node)).stdout[:12]
+    digest = node.run("sha256sum %s", corosync.find_key_path(node)).stdout[:12]
     named = "a key in corosync.conf" if "totem.key" in options else f"key {digest or 'missing'}"
     return f"{named}, config_version {options.get('totem.config_version', 'not set')}"
 

@@ -105,7 +105,7 @@ def _settings(cib: Element, *names: str) -> str:
 def preferences(cib: Element) -> str:
     return listed(
         f"{one.get('score')} for {one.get('rsc')} on {one['node']}" if "node" in one else one["id"]
-        for one in pacemaker.constraints(cib)
+        for one in pacemaker.list_constraints(cib)
         if one["type"] == "rsc_location"
     )
 

@@ -225,7 +225,7 @@ def lose_the_server(lab: Lab) -> str:
         pair.compute_device_delays(heir, cib),
     )
     waits += priority + most
-    since = fencing.clock(heir)
+    since = fencing.read_clock(heir)
     history, load = _death(server)
     if len(set(history.servers)) < 2:
         return f"the other node did not serve the page within {LONGEST_OUTAGE} s"

@@ -127,7 +127,7 @@ def test_started(lab: Lab) -> None:
     )
     require_on_every_node(
         restrict_to(*members(lab)),
-        corosync.needed,
+        corosync.read_quorum_votes,
         1,
         expected="one vote is enough for quorum",
         command="pcs quorum status",
@@ -236,7 +236,7 @@ def test_waits(lab: Lab) -> None:
 )
 def test_group(lab: Lab, cib: Element) -> None:
     """The group Site has the address and then Apache, and the cluster watches both"""
-    grouped = resource_tree.members(cib, "Site")
+    grouped = resource_tree.list_member_ids(cib, "Site")
     web = effective.resources(lab[1], cib, lab[1].name).get(WEB)
     if {ADDRESS, WEB} <= set(grouped) and web and web.agent.endswith(APACHE):
         needs_met()
@@ -270,7 +270,9 @@ def test_group(lab: Lab, cib: Element) -> None:
     require_no_problem(
         members(lab), problem, expected, "pcs resource config; systemctl is-enabled apache2"
     )
-    pair.require_recovery(scheduler.graph(lab[1], recovery.copy_after_restart(cib)), ADDRESS, WEB)
+    pair.require_recovery(
+        scheduler.compute_graph(lab[1], recovery.copy_after_restart(cib)), ADDRESS, WEB
+    )
 
 
 @check(

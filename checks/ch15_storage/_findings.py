@@ -40,7 +40,7 @@ def mounted(seen: Mapping[str, str]) -> Finding | None:
 
 
 def _leftovers(cib: Element) -> list[str]:
-    ids = [one["id"] for one in pacemaker.constraints(cib)]
+    ids = [one["id"] for one in pacemaker.list_constraints(cib)]
     return [name for name in ids if name.startswith("drbd-fence-by-handler")]
 
 
@@ -119,7 +119,7 @@ def loss(lab: Lab, problem: str) -> Finding | None:
         )
     if shop.UNFENCED not in problem:
         return None
-    options = pacemaker.nvpairs(pacemaker.cib(first), "crm_config")
+    options = pacemaker.get_nvpairs(pacemaker.cib(first), "crm_config")
     for device in stonith.read_devices(first).values():
         options |= device.params
     symptom = "After the power cut, the other node did not take over"
@@ -141,10 +141,10 @@ def _list_short_timeouts(options: Mapping[str, str], msgwait: int) -> list[str]:
     if "pcmk_reboot_timeout" not in options:  # the device's own timeout replaces the cluster's
         names = ["stonith-timeout", "fencing-timeout"]
     # Under pacemaker, a fence agent ignores its own timeouts by default (fence_sbd(8)).
-    if not pacemaker.truth(options.get("disable_timeout", "true")):
+    if not pacemaker.parse_boolean(options.get("disable_timeout", "true")):
         names.append("power_timeout")
     return [
         f"`{name}={options[name]}`"
         for name in names
-        if 0 < pacemaker.milliseconds(options.get(name, "0")) < 1000 * msgwait
+        if 0 < pacemaker.parse_duration(options.get(name, "0")) < 1000 * msgwait
     ]

@@ -175,7 +175,7 @@ def ordering(server: Node, files: list[str], delay: int) -> Iterator[list[Orders
     lab, heir = server.lab, pair.get_peer(server)
     clients = [Orders(file, drbd.options(server).get("protocol", "?")) for file in files]
     server.check_output("sync")  # the cut must not take the student's last changes
-    since = fencing.clock(heir)
+    since = fencing.read_clock(heir)
     progress_events.report_step(f"placing orders on {server.name}")
     with ExitStack() as stack:
         if delay:
@@ -208,7 +208,7 @@ def _until_it_serves(heir: Node, since: float) -> None:
         nonlocal problem
         if serves():
             problem = ""
-        elif sum(event.status == "failed" for event in fencing.history(heir, since)) > 2:
+        elif sum(event.status == "failed" for event in fencing.read_history(heir, since)) > 2:
             problem = UNFENCED
         else:
             return False
@@ -274,7 +274,7 @@ def could_take_over(spare: Node) -> bool:
     lost = ("--quorum", "true", "--node-fail", pair.get_peer(spare).name)
     # The score in the CIB may be old. The agent renews it when it hears of the loss.
     cib = promotions.copy_with_primary(pacemaker.cib(spare), spare.name, DISK)
-    graph = scheduler.graph(spare, cib, *lost)
+    graph = scheduler.compute_graph(spare, cib, *lost)
     return (DISK, "promote") in promotions.index_steps(graph)
 
 

@@ -251,10 +251,10 @@ def test_managed(lab: Lab, cib: Element) -> None:
 def _flaw_of_switch(server: Node, cib: Element) -> str:
     """What would go wrong if the other node became the primary; empty if nothing."""
     heir = pair.get_peer(server).name
-    free = scheduler.unplaced(cib)
+    free = scheduler.copy_without_locations(cib)
     for name in (FILES, ADDRESS, SERVICE):  # only a mandatory rule may move it, not luck
-        free = scheduler.liked(free, name, server.name, 100_000)
-    graph = scheduler.graph(server, promotions.copy_with_primary(free, heir, DISK))
+        free = scheduler.copy_with_preference(free, name, server.name, 100_000)
+    graph = scheduler.compute_graph(server, promotions.copy_with_primary(free, heir, DISK))
     steps = promotions.index_steps(graph)
     for name in (FILES, ADDRESS, SERVICE):
         if (name, "start") not in steps or steps[name, "start"].get("on_node") != heir:

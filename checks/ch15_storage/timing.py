@@ -56,7 +56,7 @@ def race_problem(node: Node) -> str:
         moved = cib
         for device in stonith.read_devices(node):
             moved = scheduler.only_on(moved, device, place.name)
-        state = scheduler.carried_out(node, moved)
+        state = scheduler.apply_transition(node, moved)
         priority = max(_priority_delay_for(one, state) for one in members)
         if problem := lead_problem(first, second, priority):
             return problem
@@ -64,7 +64,7 @@ def race_problem(node: Node) -> str:
 
 
 def _priority_delay_for(target: Node, cib: Element) -> int:
-    graph = scheduler.graph(target, cib, "--quorum", "true", "--node-fail", target.name)
+    graph = scheduler.compute_graph(target, cib, "--quorum", "true", "--node-fail", target.name)
     fences = graph.iterfind(".//crm_event[@operation='stonith']/attributes")
     return max((int(one.get("CRM_meta_priority_fencing_delay", "0")) for one in fences), default=0)
 
@@ -85,8 +85,10 @@ def parse_handler_timeout(dump: str) -> int | None:
 
 def first_start(node: Node, cib: Element) -> Element:
     """The transition graph that would start everything, with this node as the primary."""
-    empty = scheduler.all_restarted(scheduler.unplaced(promotions.copy_as_managed(cib)))
-    return scheduler.graph(node, promotions.copy_with_primary(empty, node.name, DISK))
+    empty = scheduler.all_restarted(
+        scheduler.copy_without_locations(promotions.copy_as_managed(cib))
+    )
+    return scheduler.compute_graph(node, promotions.copy_with_primary(empty, node.name, DISK))
 
 
 def handler_problem(node: Node) -> str:

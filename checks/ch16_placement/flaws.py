@@ -158,7 +158,7 @@ def _of_fencing(
     resources: dict[str, effective.Resource],
     members: list[str],
 ) -> Iterator[tuple[str, str]]:
-    if not pacemaker.truth(options.get("stonith-enabled", "true")):
+    if not pacemaker.parse_boolean(options.get("stonith-enabled", "true")):
         yield "fencing-off", "stonith-enabled"
         return
     # With sbd, a node that is cut off fences itself. A negative timeout means sbd's own.
@@ -175,7 +175,7 @@ def _of_fencing(
         delays = [
             compute_device_delay(one.params, name) for name in members for one in usable[name]
         ]
-        if not any(delays) and not pacemaker.milliseconds(
+        if not any(delays) and not pacemaker.parse_duration(
             options.get("priority-fencing-delay", "")
         ):
             yield "fence-race", " and ".join(members)
@@ -213,7 +213,7 @@ def _of_state(cluster: Outcome, options: dict[str, str]) -> Iterator[tuple[str, 
         if node.get("maintenance") == "true":
             frozen.add(name)
             yield "node-maintenance", name
-    if pacemaker.truth(options.get("maintenance-mode", "false")):
+    if pacemaker.parse_boolean(options.get("maintenance-mode", "false")):
         yield "maintenance-mode", "maintenance-mode"
         return
     defined = {one.get("id") for one in cluster.cib.iterfind("configuration/resources//primitive")}
@@ -234,8 +234,8 @@ def _unmanaged_by(cib: pacemaker.Element, name: str) -> str:
     primitive = next(one for one in cib.iter("primitive") if one.get("id") == name)
     for parent in primitive.iterancestors("group", "clone", "master", "bundle"):
         meta = {one.get("name"): one.get("value") for one in parent.iterfind("meta_attributes/*")}
-        is_managed = pacemaker.truth(meta.get("is-managed") or "true")
-        if pacemaker.truth(meta.get("maintenance") or "false") or not is_managed:
+        is_managed = pacemaker.parse_boolean(meta.get("is-managed") or "true")
+        if pacemaker.parse_boolean(meta.get("maintenance") or "false") or not is_managed:
             name = parent.get("id", "")
     return name
 

@@ -133,7 +133,7 @@ def _orders(step: Step, transition: scheduler.Transition) -> list[tuple[bool, st
         for one, other in ((first, second), (second, first)):
             if one not in started:
                 return f"{one} gets no start"
-            if transition.in_order((one, "start"), (other, "start")):
+            if transition.is_in_order((one, "start"), (other, "start")):
                 return f"{other} starts after {one}"
         return f"{first} and {second} start side by side"
 

@@ -148,7 +148,7 @@ def _run(shell: Shell, cib: Element, options: str, change: str) -> Result:
     if done.status in (126, 127):
         raise LabError(f"crm_simulate does not run on {shell.name}", fix="halab status")
     if "invalid transition" in done.stderr:  # some of its actions wait for each other
-        plan = scheduler.graph(shell, cib, *shlex.split(options))
+        plan = scheduler.compute_graph(shell, cib, *shlex.split(options))
         names = sorted({name_of(one) for one in plan.iterfind("synapse/action_set//primitive")})
         raise Refused(f"pacemaker cannot finish its own plan for {', '.join(names)}")
     if not done.ok:
@@ -164,7 +164,7 @@ def simulate(shell: Shell, cib: Element, options: str = "", change: str = "") ->
     done = _run(shell, cib, options, change)
     status, graph, after = (text.strip() for text in done.stdout.split(BORDER))
     outcome = Outcome(
-        pacemaker.result(status),
+        pacemaker.parse_result(status),
         pacemaker.parse(graph, "transition_graph"),
         pacemaker.parse(after, "cib"),
     )

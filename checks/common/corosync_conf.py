@@ -16,4 +16,4 @@ def parse_section(text: str, section: str) -> list[tuple[str, str]]:
 
 def read_section(node: Node, section: str) -> list[tuple[str, str]]:
     """Return (option, value) for each line in a section of a node's corosync.conf."""
-    return parse_section(node.run("cat %s", corosync.file_read(node)).stdout, section)
+    return parse_section(node.run("cat %s", corosync.find_config_path(node)).stdout, section)

@@ -86,7 +86,7 @@ def explain_unmanaged(node: Node, resource: str) -> Finding:
     """Name what keeps the cluster from stopping a resource."""
 
     def can_stop(cib: Element) -> bool:
-        transition = scheduler.simulate(node, scheduler.stopped(cib, resource))
+        transition = scheduler.simulate(node, scheduler.copy_with_stopped(cib, resource))
         return resource in [op.resource for op in transition.operations if op.task == "stop"]
 
     sentence = f"The cluster does not manage {resource}, and would neither restart nor move it."

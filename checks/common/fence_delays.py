@@ -21,9 +21,9 @@ def compute_device_delay(params: dict[str, str], target: str) -> int:
         if colon and name.lower() == target.lower():
             base = value
             break
-    wait = pacemaker.milliseconds(base) // 1000
+    wait = pacemaker.parse_duration(base) // 1000
     # A random delay stays below its maximum, and the maximum also limits the base.
-    if maximum := pacemaker.milliseconds(params.get("pcmk_delay_max", "")) // 1000:
+    if maximum := pacemaker.parse_duration(params.get("pcmk_delay_max", "")) // 1000:
         wait = maximum - 1 if wait < maximum else maximum
     agent_delay = re.match(r"\s*([0-9]{1,9})", params.get("delay", ""))
     return wait + (int(agent_delay[1]) if agent_delay else 0)

@@ -57,11 +57,11 @@ def require_healthy(*members: Node) -> None:
             status = pacemaker.status(members[0])
             at_work = status.ready == names and not status.unmanaged and not status.inactive
             worse_failed = any("_monitor_" not in failure for failure in status.failures)
-            if at_work and not worse_failed and fencing.enabled(members[0]):
+            if at_work and not worse_failed and fencing.is_enabled(members[0]):
                 require_invariants(restrict_to(*members))
         raise
     require(
-        fencing.enabled(members[0]),
+        fencing.is_enabled(members[0]),
         expected="fencing is on",
         observed="the cluster would not fence a lost node",
         command="crm configure show type:property",

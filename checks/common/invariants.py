@@ -146,7 +146,7 @@ def test_agreement(lab: Lab) -> None:
     def describe_view(node: Node) -> str:
         members = " ".join(map(str, corosync.joined(node))) or "none"
         quorum = "quorum" if corosync.quorate(node) else "no quorum"
-        return f"members {members}, {quorum}, configuration {pacemaker.digest(node)}"
+        return f"members {members}, {quorum}, configuration {pacemaker.read_digest(node)}"
 
     require_soon(
         lambda: lab.each(lambda node: attempt(node, describe_view)),

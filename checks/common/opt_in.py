@@ -8,8 +8,10 @@ from halab.lab.lab import Lab
 
 def require_every_node(lab: Lab, cib: Element, resource: str) -> None:
     """Raise Mismatch unless the scheduler considers every node for this resource."""
-    considered = {node for node, _ in scheduler.scores(lab.nodes[0], cib, [resource])}
-    unplaced = scheduler.scores(lab.nodes[0], scheduler.unplaced(cib), [resource])
+    considered = {node for node, _ in scheduler.compute_scores(lab.nodes[0], cib, [resource])}
+    unplaced = scheduler.compute_scores(
+        lab.nodes[0], scheduler.copy_without_locations(cib), [resource]
+    )
     left_out = sorted({node for node, _ in unplaced} - considered)
     require(
         not left_out,

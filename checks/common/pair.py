@@ -121,10 +121,10 @@ def _place_resources(node: Node, cib: Element, places: dict[str, str]) -> Elemen
 
     Temporary constraints move the resources there, and the student's own then replace them.
     """
-    steered = scheduler.without_failures(cib)
+    steered = scheduler.copy_without_failures(cib)
     for resource, place in places.items():
         steered = scheduler.only_on(steered, resource, place)
-    state = scheduler.carried_out(node, steered)
+    state = scheduler.apply_transition(node, steered)
     for constraints in state.findall("./configuration/constraints"):
         constraints[:] = copy.deepcopy(cib).findall("./configuration/constraints/*")
     return state
@@ -187,7 +187,7 @@ def require_recovery(graph: Element, *resources: str) -> None:
 def read_priority_delay(node: Node, cib: Element) -> int:
     """Return the seconds of `priority-fencing-delay`."""
     value = effective.options(node, cib).get("priority-fencing-delay", "0")
-    return pacemaker.milliseconds(value) // 1000
+    return pacemaker.parse_duration(value) // 1000
 
 
 def compute_device_delays(node: Node, cib: Element) -> tuple[int, int]:
@@ -235,7 +235,7 @@ def find_head_start_problem(server: Node, cib: Element) -> str:
     state = _place_resources(
         server, cib, {ADDRESS: server.name} | dict.fromkeys(devices, spare.name)
     )
-    graph = scheduler.graph(server, state, "--quorum", "true", "--node-fail", server.name)
+    graph = scheduler.compute_graph(server, state, "--quorum", "true", "--node-fail", server.name)
     fences = graph.iterfind(".//crm_event[@operation='stonith']/attributes")
     if not delay or any(int(fence.get("CRM_meta_priority_fencing_delay", "0")) for fence in fences):
         return ""

@@ -16,15 +16,15 @@ PRIMARY_SCORE = "1001"
 
 def copy_as_managed(cib: Element) -> Element:
     """Return a copy of the CIB in which the cluster manages all resources and clones."""
-    changed = scheduler.managed(cib)
+    changed = scheduler.copy_with_all_managed(cib)
     scheduler.set_option(changed, "maintenance-mode", "false")
     return changed
 
 
 def find_unmonitored_roles(node: Node, cib: Element, resource: str = "Db") -> dict[str, bool | str]:
     """Return role -> why the cluster would not notice that a server in this role dies."""
-    free = scheduler.unconstrained(scheduler.all_restarted(copy_as_managed(cib)))
-    graph = scheduler.graph(node, copy_with_primary(free, node.name, resource))
+    free = scheduler.copy_without_constraints(scheduler.all_restarted(copy_as_managed(cib)))
+    graph = scheduler.compute_graph(node, copy_with_primary(free, node.name, resource))
     flaws = {}
     # This node is the primary in the graph, so the actions on all others are those of standbys.
     for role, promoted in (("Promoted", True), ("Unpromoted", False)):
@@ -74,4 +74,4 @@ def waits_for(graph: Element, later: Element, earlier: Element) -> bool:
         for action in synapse.iterfind("./action_set/*"):
             triggers = synapse.iterfind("./inputs/trigger/*")
             inputs[action.get("id", "")] = {trigger.get("id", "") for trigger in triggers}
-    return earlier.get("id") in scheduler.reachable(inputs, later.get("id", ""))
+    return earlier.get("id") in scheduler.find_reachable(inputs, later.get("id", ""))

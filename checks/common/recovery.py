@@ -92,17 +92,17 @@ def _list_cases(node: Node, cib: Element, resource: str) -> list[Case]:
     home = status.places.get(resource) or ""
 
     def remove_restrictions(cib: Element) -> Element:
-        return scheduler.managed(scheduler.unplaced(cib))
+        return scheduler.copy_with_all_managed(scheduler.copy_without_locations(cib))
 
     def would_start(options: list[str], cib: Element) -> bool:
         started = scheduler.simulate(node, cib, *options).operations
         return (resource, "start") in [(op.resource, op.task) for op in started]
 
     def would_start_at(at: str, cib: Element) -> bool:
-        return would_start([f"--set-datetime={at}"], scheduler.never_started(cib, resource))
+        return would_start([f"--set-datetime={at}"], scheduler.copy_without_history(cib, resource))
 
     def would_move(cib: Element) -> bool:
-        leaving = scheduler.shutting_down(remove_restrictions(cib), home)
+        leaving = scheduler.copy_with_shutdown(remove_restrictions(cib), home)
         return scheduler.simulate(node, leaving).after(status.places).get(resource) is not None
 
     def would_run_on(name: str, options: list[str], cib: Element) -> bool:
@@ -195,7 +195,7 @@ def require_recovery(lab: Lab, cib: Element, resource: str) -> None:
 
 def _choose_node_with_quorum(lab: Lab, cib: Element) -> tuple[Node, Element]:
     """Return the first node and its CIB or, if it lacks quorum, those of a node that has it."""
-    if not pacemaker.truth(cib.get("have-quorum", "true")):
+    if not pacemaker.parse_boolean(cib.get("have-quorum", "true")):
         for node in lab.nodes[1:]:
             with suppress(HalabError):
                 if pacemaker.status(node).quorum:
@@ -210,7 +210,9 @@ def _require_one_place(node: Node, cib: Element, resource: str) -> None:
 
     def simulate_failed_stop(cib: Element) -> list[str]:
         """Return where the cluster would start the resource after a failed stop, unfenced."""
-        leaving = scheduler.shutting_down(scheduler.managed(scheduler.unplaced(cib)), home)
+        leaving = scheduler.copy_with_shutdown(
+            scheduler.copy_with_all_managed(scheduler.copy_without_locations(cib)), home
+        )
         scheduler.set_option(leaving, "stonith-enabled", "false")
         operations = scheduler.simulate(node, leaving, "--op-inject", failure).operations
         return [op.node for op in operations if (op.resource, op.task) == (resource, "start")]
@@ -233,7 +235,7 @@ def _require_one_place(node: Node, cib: Element, resource: str) -> None:
 def _require_enough_time(node: Node, cib: Element, resource: str) -> None:
     """Raise Mismatch if the start or the stop of a resource times out before it can end."""
     hasty = {}
-    for (name, operation), limit in effective.timeouts(node, cib).items():
+    for (name, operation), limit in effective.compute_timeouts(node, cib).items():
         if name == resource and operation in ("start", "stop") and limit <= TOO_SHORT_TIMEOUT:
             hasty[operation] = f"{limit} ms"
     require(

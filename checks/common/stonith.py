@@ -126,7 +126,7 @@ def parse_items(text: str) -> tuple[str, ...]:
     Raises StudentError.
     """
     names = []
-    for item in pacemaker.result(text).iterfind("./list/item"):
+    for item in pacemaker.parse_result(text).iterfind("./list/item"):
         names.append(item.text or "")
     return tuple(sorted(names))
 
@@ -136,7 +136,9 @@ def list_devices_for(node: Shell, target: str) -> tuple[str, ...]:
 
     Raises StudentError when it does not answer.
     """
-    return tuple(sorted(set(map(resource_tree.primitive_of, _ask_fencer(node, "--list", target)))))
+    return tuple(
+        sorted(set(map(resource_tree.strip_instance_number, _ask_fencer(node, "--list", target))))
+    )
 
 
 def list_agents(node: Shell) -> tuple[str, ...]:
@@ -201,7 +203,7 @@ def read_attempts(node: Shell, target: str, since: float) -> list[str]:
     messages = []
     for match in filter(None, map(pattern.search, lines)):
         text = re.sub(r" \[\d+\]", "", match[0])  # without the agent's process id
-        device = by_id.get(resource_tree.primitive_of(match["device"]))
+        device = by_id.get(resource_tree.strip_instance_number(match["device"]))
         if device and device.runs(match["action"]) != match["action"]:
             text += f": {device.name} was asked for `{device.runs(match['action'])}`"
         messages.append(text)

@@ -39,7 +39,7 @@ def find_odd_node(answers: Mapping[str, str]) -> tuple[str, str]:
 def _read_status_xml(node: Node) -> Element:
     """Return crm_mon's XML. The command is that of pacemaker's status, so both share a cache."""
     answer = pacemaker.ask(node, "crm_mon -1 --output-as=xml --exclude=operations")
-    return pacemaker.result(answer.stdout)
+    return pacemaker.parse_result(answer.stdout)
 
 
 def read_roles(node: Node) -> dict[str, str]:

@@ -25,10 +25,10 @@ def list_hindrances(node: Shell, cib: Element, places: list[str]) -> list[str]:
     """Return what the cluster would fail to do for a resource that is added and later deleted.
 
     `places` are names of nodes: each must start a new resource. Fencing plays no part. Raises as
-    `scheduler.graph` does.
+    `scheduler.compute_graph` does.
     """
     added = _add_trials(cib, places)
-    graph = scheduler.graph(node, added)
+    graph = scheduler.compute_graph(node, added)
     started = {op.node for op in scheduler.read_graph(graph).operations if _is_trial(op, "start")}
     problems = []
     idle = [place for place in places if place not in started]
@@ -37,7 +37,7 @@ def list_hindrances(node: Shell, cib: Element, places: list[str]) -> list[str]:
     if started and not graph.findall(f".//rsc_op[@operation_key='{TRIAL}{places[0]}_monitor_0']"):
         problems.append("pacemaker does not ask the nodes whether a new resource already runs")
     if started:
-        deleted = _delete_trials(scheduler.carried_out(node, added))
+        deleted = _delete_trials(scheduler.apply_transition(node, added))
         stops = [op for op in scheduler.simulate(node, deleted).operations if _is_trial(op, "stop")]
         if not stops:
             problems.append("a deleted resource goes on running")
@@ -56,7 +56,7 @@ def list_kept_without_quorum(
     added = _add_trials(cib, [place])
     for option, value in HARMLESS_OPTIONS.items():
         scheduler.set_option(added, option, value)
-    alone = scheduler.without_quorum(scheduler.carried_out(node, added))
+    alone = scheduler.copy_without_quorum(scheduler.apply_transition(node, added))
     after = scheduler.simulate(node, alone).after({**running, TRIAL + place: place})
     kept = [name for name, where in after.items() if where]
     return ["a new resource" if name.startswith(TRIAL) else name for name in kept]
@@ -71,7 +71,7 @@ def _add_trials(cib: Element, places: list[str]) -> Element:
         trial = scheduler.add_dummy(changed, TRIAL + place)
         scheduler.set_meta(trial, {"target-role": "Started"})
         changed = scheduler.only_on(changed, TRIAL + place, place)
-    return scheduler.managed(changed)
+    return scheduler.copy_with_all_managed(changed)
 
 
 def _delete_trials(cib: Element) -> Element:

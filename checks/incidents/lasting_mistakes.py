@@ -112,7 +112,7 @@ def _read_booted_cib(lab: Lab) -> Element | None:
     cib_by_digest = {}
     for node in lab:
         with suppress(HalabError):
-            cib_by_digest[pacemaker.digest(node)] = pacemaker.cib(node)
+            cib_by_digest[pacemaker.read_digest(node)] = pacemaker.cib(node)
     return make_booted_cib(*cib_by_digest.values()) if len(cib_by_digest) == 1 else None
 
 
@@ -130,7 +130,7 @@ def make_booted_cib(cib: Element) -> Element:
 
 def _require_service(lab: Lab, cib: Element) -> None:
     """Require that the cluster would start the whole service on one node, whichever that is."""
-    started = scheduler.simulate(lab.nodes[0], scheduler.unplaced(cib)).after({})
+    started = scheduler.simulate(lab.nodes[0], scheduler.copy_without_locations(cib)).after({})
     places = [started.get(name) for name in manifests.find_first_with_service().service]
     require(
         all(places) and len(set(places)) == 1,
@@ -143,7 +143,7 @@ def _require_service(lab: Lab, cib: Element) -> None:
 def _is_corosync_as_saved(lab: Lab) -> bool:
     """Tell whether corosync runs on every node as it would after its next start."""
     with suppress(HalabError):
-        return not any(lab.each(corosync.not_in_force).values())
+        return not any(lab.each(corosync.find_pending_changes).values())
     return False
 
 

@@ -157,7 +157,7 @@ def digest_setup(lab: Lab) -> str:
         fingerprints = []
         with suppress(HalabError):  # an incident may keep a node or its pacemaker from answering
             fingerprints.append(node.run(LAST_CHANGE).stdout)
-            fingerprints.append(pacemaker.digest(node))
+            fingerprints.append(pacemaker.read_digest(node))
         return fingerprints
 
     return hashlib.sha256(repr(lab.each(read_fingerprints)).encode()).hexdigest()[:12]
@@ -380,7 +380,7 @@ def _find_sacrifices_on(node: Node, demands: AfterIncident, resources: list[str]
     fencing = options.get("fencing-enabled", options.get("stonith-enabled", "true"))
     devices_xpath = "//primitive[@class='stonith' or @template=//template[@class='stonith']/@id]"
     names = [primitive.get("id") for primitive in cib.iterfind("./configuration//primitive")]
-    votes = corosync.needed(node)
+    votes = corosync.read_quorum_votes(node)
     majority = 1 if demands.two_node else len(node.lab.nodes) // 2 + 1
     signs = {
         "fencing is off": demands.fencing and fencing.lower() in FALSE_VALUES,

@@ -141,7 +141,8 @@ class Console:
     def _await_end(self, end: str, limit: float) -> None:
         """Wait for the pattern `end`, and send Ctrl-D to any prompt. Raises as pexpect does."""
         deadline = time.monotonic() + limit
-        while self._pty.expect([end, pexpect.TIMEOUT], timeout=min(1, limit)):
+        # `expect` returns the index of what it has found, so 0 means the end.
+        while self._pty.expect([end, pexpect.TIMEOUT], timeout=min(1, limit)) != 0:
             if time.monotonic() >= deadline:
                 raise pexpect.TIMEOUT("no end")
             if (self._pty.before or "").endswith(" login: "):

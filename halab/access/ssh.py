@@ -308,11 +308,12 @@ def has_finished(channel: paramiko.Channel) -> bool:
 def _build_clean_line(sudo_prefix: str, command: str, timeout: float) -> str:
     """Return the command line for sshd that runs `command` in a clean environment.
 
-    `sudo_prefix` is a prefix that becomes root, with a space at its end, or empty. timeout(1) on the node
-    ends a command that outlives us, and the shell around it turns a signal into the status 128 + n.
+    `sudo_prefix` ends with a space, and is empty if we log in as root. timeout(1) on the node ends
+    a command that outlives us, and the shell around it turns a signal into the status 128 + n.
     """
     wrapper = f'/usr/bin/timeout -k 1 {timeout:.3f} {BASH} -c "$1"; exit $?'
-    return f"{EXEC_PREFIX}{sudo_prefix}{CLEAN_ENVIRONMENT} {BASH} -c {shlex.quote(wrapper)} halab {shlex.quote(command)}"
+    clean_shell = f"{EXEC_PREFIX}{sudo_prefix}{CLEAN_ENVIRONMENT} {BASH}"
+    return f"{clean_shell} -c {shlex.quote(wrapper)} halab {shlex.quote(command)}"
 
 
 def build_login_line(sudo_prefix: str, command: str, timeout: float) -> str:

@@ -1,4 +1,4 @@
-"""Which setting of a CIB is to blame for what the cluster would do.
+"""Find the setting in a CIB that causes a wrong behaviour, so that a failed check can name it.
 
 A wrong effect can come from a cluster option, a node attribute, a default, an operation or a
 constraint. So we leave out one setting after the other, and ask pacemaker's scheduler each time
@@ -15,15 +15,15 @@ from halab.cluster import scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError
 
-#: What an operation can say besides its name and its interval (Pacemaker Explained, operations).
+#: The attributes of an operation besides its name and interval (Pacemaker Explained, operations).
 OP_ATTRIBUTES = ("enabled", "on-fail", "role", "start-delay", "timeout")
-#: What a constraint can say besides the resources and nodes that it concerns.
+#: The attributes of a constraint besides its resources and nodes.
 CONSTRAINT_ATTRIBUTES = ("influence", "kind", "node-attribute", "require-all", "symmetrical")
-#: Without `stonith-enabled=false` and without a device the cluster does nothing at all. That only
-#: looks like a cure.
-NEVER = ("stonith-enabled", "fencing-enabled")
-#: How the names of the node attributes begin that count failures.
-FAILURES = ("fail-count-", "last-failure-")
+#: We never blame these options. Without `stonith-enabled=false`, a cluster that has no fence device
+#: does nothing at all, which would only look like a cure.
+NEVER_BLAMED = ("stonith-enabled", "fencing-enabled")
+#: The prefixes of the node attributes that count failures.
+FAILURE_PREFIXES = ("fail-count-", "last-failure-")
 EARLIER_FAILURES = (
     "earlier failures still count: `crm_mon -1rf` lists them, and the journal says why they "
     "happened\nremove their cause first, and only then run `crm resource refresh`"
@@ -31,7 +31,7 @@ EARLIER_FAILURES = (
 #: In the first line of `advice`, these words follow one setting, or precede several.
 IS_THE_CAUSE = " is the cause, so correct or remove it"
 ARE_THE_CAUSE = "these settings together are the cause: "
-#: How the names of the causes begin that protect a service, and only react to another setting.
+#: The prefixes of the causes that protect a service, and usually only react to another mistake.
 SAFEGUARDS = (
     "the constraint ",
     "`migration-threshold=",
@@ -44,8 +44,8 @@ SAFEGUARDS = (
 class Cause:
     """A setting of a CIB, and the command that removes it.
 
-    `number` is that of an element in document order. `attribute` is the name of an attribute if not
-    the whole element is the setting.
+    `name` describes the setting for a student. `number` is the index of its element in document
+    order. If the setting is only one attribute of that element, `attribute` names it.
     """
 
     name: str
@@ -55,69 +55,69 @@ class Cause:
 
 
 def causes(cib: Element, right: Callable[[Element], bool]) -> list[Cause]:
-    """The settings without one of which `right(cib)` would be true.
+    """Return each setting whose removal alone would make `right(cib)` true.
 
     The answer is empty if no setting alone is to blame. `right` is called in several threads. A
     StudentError from it counts as false.
     """
-    settings = _settings(cib)
+    settings = _list_settings(cib)
 
-    def cures(setting: Cause) -> bool:
+    def is_cured_by_removing(setting: Cause) -> bool:
         try:
-            return right(_without(cib, setting))
+            return right(_copy_without(cib, setting))
         except StudentError:
             return False
 
     with ThreadPoolExecutor(max_workers=4) as pool:
-        cured = list(pool.map(cures, settings))
-    return [setting for setting, cure in zip(settings, cured, strict=True) if cure]
+        outcomes = list(pool.map(is_cured_by_removing, settings))
+    return [setting for setting, is_cured in zip(settings, outcomes, strict=True) if is_cured]
 
 
 def advice(cib: Element, right: Callable[[Element], bool]) -> str:
-    """Name the `causes` in one line, and the commands that remove them in a second line.
+    """Name the settings to blame in one line, and the commands that remove them in a second.
 
     The text is empty if there are no causes. Removing a fail count or a safeguard would often end
     the symptom, too, but leave its cause. So a fail count is never named, and a safeguard only if
     nothing else is to blame.
     """
-    forgiven = _without_fail_counts(cib)
+    cleaned_cib = _copy_without_fail_counts(cib)
     with suppress(StudentError):
-        if forgiven is not cib and right(forgiven):
+        if cleaned_cib is not cib and right(cleaned_cib):
             return EARLIER_FAILURES
-    found = causes(forgiven, right)
-    found = [cause for cause in found if not cause.name.startswith(SAFEGUARDS)] or found
-    if not found:
-        return _fencing_without_device(forgiven, right)
-    if len(found) == 1:
-        name, undo = found[0].name, f"`{found[0].undo}`"
+    culprits = causes(cleaned_cib, right)
+    culprits = [cause for cause in culprits if not cause.name.startswith(SAFEGUARDS)] or culprits
+    if not culprits:
+        return _advise_on_missing_device(cleaned_cib, right)
+    if len(culprits) == 1:
+        name, undo = culprits[0].name, f"`{culprits[0].undo}`"
         if name.startswith("`#health"):  # Pacemaker Explained, tracking node health
             return f"{name} reports a problem there: find it, and repair it\nonly then run {undo}"
         return f"{name}{IS_THE_CAUSE}\n{undo}"
-    names = "; ".join(cause.name for cause in found)
-    commands = " or ".join(f"`{cause.undo}`" for cause in found)
+    names = "; ".join(cause.name for cause in culprits)
+    commands = " or ".join(f"`{cause.undo}`" for cause in culprits)
     return f"{ARE_THE_CAUSE}{names}\nremove only the wrong one: {commands}"
 
 
-def _without_fail_counts(cib: Element) -> Element:
-    """A copy of the CIB without its fail counts; the CIB itself if it has none."""
+def _copy_without_fail_counts(cib: Element) -> Element:
+    """Return a copy of the CIB without its fail counts, or the CIB itself if it has none."""
     changed = copy.deepcopy(cib)
     pairs = changed.iterfind("./status//nvpair")
-    counts = [pair for pair in pairs if pair.get("name", "").startswith(FAILURES)]
+    counts = [pair for pair in pairs if pair.get("name", "").startswith(FAILURE_PREFIXES)]
     for pair in counts:
         scheduler.remove(pair)
     return changed if counts else cib
 
 
-def _fencing_without_device(cib: Element, right: Callable[[Element], bool]) -> str:
-    """Advice for a cluster that starts nothing because it could not fence; otherwise empty."""
+def _advise_on_missing_device(cib: Element, right: Callable[[Element], bool]) -> str:
+    """Return advice if nothing starts because fencing is on without a device; else ""."""
     if cib.find("./configuration/resources//*[@class='stonith']") is not None:
         return ""
     changed = copy.deepcopy(cib)
     scheduler.set_option(changed, "stonith-enabled", "false")
     with suppress(StudentError):
         if right(changed):
-            newer = cib.find(".//crm_config//nvpair[@name='fencing-enabled']") is not None
-            option = "fencing-enabled" if newer else "stonith-enabled"
+            has_newer_name = cib.find(".//crm_config//nvpair[@name='fencing-enabled']") is not None
+            option = "fencing-enabled" if has_newer_name else "stonith-enabled"
             return (
                 "fencing is on without a fence device, so pacemaker starts nothing\n"
                 f"`crm configure property {option}=false`, until there is a device"
@@ -125,32 +125,32 @@ def _fencing_without_device(cib: Element, right: Callable[[Element], bool]) -> s
     return ""
 
 
-def _settings(cib: Element) -> list[Cause]:
-    """Every setting that can change what the cluster does."""
-    found: list[Cause] = []
+def _list_settings(cib: Element) -> list[Cause]:
+    """List every setting in the CIB that can change what the cluster does."""
+    settings: list[Cause] = []
     for number, element in enumerate(cib.iter()):
         if element.tag == "nvpair":
-            described = _pair(element)
-            if described and element.get("name") not in NEVER:
-                found.append(Cause(*described, number))
+            name_and_undo = _describe_nvpair(element)
+            if name_and_undo and element.get("name") not in NEVER_BLAMED:
+                settings.append(Cause(*name_and_undo, number))
         elif element.tag == "op":
-            found += _of_operation(element, number)
-        elif _parent(element).tag == "constraints":
-            found += _of_constraint(element, number)
-    return found
+            settings += _list_operation_settings(element, number)
+        elif _get_parent(element).tag == "constraints":
+            settings += _list_constraint_settings(element, number)
+    return settings
 
 
-def _of_operation(operation: Element, number: int) -> Iterator[Cause]:
-    """The attributes of an operation that can be to blame."""
-    owner = _resource(operation)
+def _list_operation_settings(operation: Element, number: int) -> Iterator[Cause]:
+    """Yield a possible cause for each relevant attribute of an operation."""
+    owner = _find_resource_id(operation)
     for name in OP_ATTRIBUTES:
         if name in operation.attrib:
             text = f"`{name}={operation.get(name)}` of {owner}'s {operation.get('name')}"
             yield Cause(text, f"crm configure edit {owner}", number, name)
 
 
-def _of_constraint(constraint: Element, number: int) -> Iterator[Cause]:
-    """A constraint, and each of its attributes that can be to blame."""
+def _list_constraint_settings(constraint: Element, number: int) -> Iterator[Cause]:
+    """Yield a constraint as a possible cause, and then each of its relevant attributes."""
     name = constraint.get("id", "")
     yield Cause(f"the constraint `{name}`", f"crm configure delete {name}", number)
     for attribute in CONSTRAINT_ATTRIBUTES:
@@ -159,51 +159,53 @@ def _of_constraint(constraint: Element, number: int) -> Iterator[Cause]:
             yield Cause(text, f"crm configure edit {name}", number, attribute)
 
 
-def _pair(pair: Element) -> tuple[str, str] | None:
-    """Describe an nvpair, and give the command that removes it.
+def _describe_nvpair(pair: Element) -> tuple[str, str] | None:
+    """Return a description of an nvpair, and the command that removes it.
 
-    None: it is a parameter of an agent, which pacemaker itself does not use.
+    Return None for a parameter of an agent, because pacemaker itself does not use it.
     """
-    name, values = pair.get("name", ""), _parent(pair)
+    name, attribute_set = pair.get("name", ""), _get_parent(pair)
     text = f"`{name}={pair.get('value')}`"
-    above = {element.tag: element for element in pair.iterancestors()}
-    names = [other.get("name") for other in _parent(values).iterfind("./*/nvpair")]
-    which = f" --set-name {values.get('id')}" if names.count(name) > 1 else ""
+    ancestors = {element.tag: element for element in pair.iterancestors()}
+    sibling_names = [
+        other.get("name") for other in _get_parent(attribute_set).iterfind("./*/nvpair")
+    ]
+    set_option = f" --set-name {attribute_set.get('id')}" if sibling_names.count(name) > 1 else ""
     for section in ("crm_config", "rsc_defaults", "op_defaults"):
-        if section in above:
-            undo = f"crm_attribute --type {section} --name {name} --delete{which}"
+        if section in ancestors:
+            undo = f"crm_attribute --type {section} --name {name} --delete{set_option}"
             return f"{text} in {section}", undo
     for tag, lifetime in (("node", "forever"), ("node_state", "reboot")):
-        if tag in above:
-            node = above[tag].get("uname")
-            where = "--utilization" if "utilization" in above else f"--lifetime {lifetime}"
+        if tag in ancestors:
+            node = ancestors[tag].get("uname")
+            where = "--utilization" if "utilization" in ancestors else f"--lifetime {lifetime}"
             undo = f"crm_attribute --node {node} {where} --name '{name}' --delete"
             return f"{text} of the node {node}", undo
-    if "op" in above:
-        return f"{text} of an operation", f"crm configure edit {_resource(above['op'])}"
+    if "op" in ancestors:
+        return f"{text} of an operation", f"crm configure edit {_find_resource_id(ancestors['op'])}"
     for tag, option in (("meta_attributes", "--meta"), ("utilization", "--utilization")):
-        if tag in above:
-            owner = _resource(pair)
-            undo = f"crm_resource --resource {owner} {option} --delete-parameter {name}{which}"
+        if tag in ancestors:
+            owner = _find_resource_id(pair)
+            undo = f"crm_resource --resource {owner} {option} --delete-parameter {name}{set_option}"
             return f"{text} of {owner}", undo
     return None
 
 
-def _parent(element: Element) -> Element:
-    """The element around this one; the root has none, and is returned itself."""
+def _get_parent(element: Element) -> Element:
+    """Return the parent of an element, or the element itself if it is the root."""
     parent = element.getparent()
     return element if parent is None else parent
 
 
-def _resource(element: Element) -> str:
-    """The id of the resource that an element of the section `resources` belongs to."""
-    for above in element.iterancestors("primitive", "group", "clone", "template"):
-        return above.get("id", "")
+def _find_resource_id(element: Element) -> str:
+    """Return the id of the resource that contains this element, or an empty text."""
+    for ancestor in element.iterancestors("primitive", "group", "clone", "template"):
+        return ancestor.get("id", "")
     return ""
 
 
-def _without(cib: Element, setting: Cause) -> Element:
-    """A copy of the CIB without this setting."""
+def _copy_without(cib: Element, setting: Cause) -> Element:
+    """Return a copy of the CIB without this setting."""
     changed = copy.deepcopy(cib)
     element = list(changed.iter())[setting.number]
     if setting.attribute:

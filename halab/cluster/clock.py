@@ -1,4 +1,4 @@
-"""The wall clock beside the monotonic one: a step of the wall clock spoils a measurement.
+"""Detect a step of the wall clock, because it would spoil a measurement.
 
 Samples carry monotonic times, journals carry the wall clock's. NTP, a laptop that wakes up or a
 person may set the wall clock in between; then events and samples no longer fit on one axis.
@@ -17,18 +17,18 @@ class ClockStepped(LabError):
 
 
 class ClockWatch:
-    """Remembers how far the wall clock is ahead of the monotonic one, from now on."""
+    """Remembers the offset between the two clocks, so that `check` can detect a step."""
 
     def __init__(self) -> None:
-        self._before = _ahead()
+        self._initial_offset = _measure_offset()
 
     def check(self) -> None:
-        """Raises ClockStepped when the wall clock was set since the watch began."""
-        refuse_step("this machine", _ahead() - self._before)
+        """Raise ClockStepped if the wall clock was set since the watch began."""
+        refuse_step("this machine", _measure_offset() - self._initial_offset)
 
 
 def refuse_step(where: str, step: float) -> None:
-    """Raises ClockStepped for a step (s) of the clock of `where` that cannot be drift."""
+    """Raise ClockStepped if the clock of `where` has moved by more seconds than drift can."""
     if abs(step) > TOLERANCE:
         raise ClockStepped(
             f"the wall clock of {where} was set by {step:+.1f} s in the middle of a measurement, "
@@ -37,8 +37,8 @@ def refuse_step(where: str, step: float) -> None:
         )
 
 
-def _ahead() -> float:
-    """How far the wall clock is ahead, in seconds.
+def _measure_offset() -> float:
+    """Return how many seconds the wall clock is ahead of the monotonic clock.
 
     The least interrupted of three readings counts: on a busy machine this process may lose the
     processor in the middle of one.

@@ -1,4 +1,4 @@
-"""Facts about corosync on one node: a command and a pure parser each.
+"""Query corosync on one node, and parse its answers and its corosync.conf.
 
 `corosync-cmapctl` prints `key (type) = value`, the one stable interface that corosync has
 (corosync-cmapctl(8)). Its other tools print for people. We use only their exit status, and what no
@@ -17,32 +17,33 @@ from halab.core.fact_cache import FACT_CACHE
 from halab.core.shell import Shell
 from halab.core.timeouts import seconds
 
+#: A line of `corosync-cmapctl`: `key (type) = value`.
 LINE = re.compile(r"(\S+) \(\w+\) = (.*)")
 #: A number in a key or a value: corosync's have at most 64 bits.
 NUMBER = "([0-9]{1,20})"
 #: Seconds in which corosync answers its tools. They try again for ten seconds while it has no
 #: membership yet, which may be for ever (corosync-cmapctl.c, MAX_TRY_AGAIN).
-PROMPT = 5
+ANSWER_SECONDS = 5
 #: The exit status of timeout(1) when the command took too long.
-LATE = 124
+TIMED_OUT = 124
 
 
 # -- the configuration map -------------------------------------------------------------------------
 
 
 def parse_cmap(text: str) -> dict[str, str]:
-    """key -> value, as text. Lines of any other form are left out: binary values have none."""
-    found = {}
+    """Return key -> value from the output of `corosync-cmapctl`, without binary values."""
+    entries = {}
     for line in text.split("\n"):
         match = LINE.fullmatch(line)
         if match:
             key, value = match.groups()
-            found[key] = value
-    return found
+            entries[key] = value
+    return entries
 
 
 def cmap(node: Shell, map_name: str = "icmap") -> dict[str, str]:
-    """The node's configuration map, or with `stats` its statistics.
+    """Return the node's configuration map, or with `map_name="stats"` its statistics.
 
     Raises StudentError when corosync is down, or finds no membership.
     """
@@ -50,95 +51,93 @@ def cmap(node: Shell, map_name: str = "icmap") -> dict[str, str]:
 
 
 def ask(node: Shell, command: str) -> str:
-    """What a command says that asks corosync. Raises StudentError when corosync does not answer."""
+    """Return the output of a corosync tool. Raises StudentError if corosync does not answer."""
     result = run_promptly(node, command)
     if result.ok:
         return result.stdout
     reason = result.stderr.strip()[-200:]
-    if result.status == LATE:
+    if result.status == TIMED_OUT:
         reason = "it does not answer: it has found no membership yet, or it hangs"
     raise Unobserved(f"corosync runs on {node.name}", reason, "systemctl status corosync")
 
 
 def run_promptly(node: Shell, command: str) -> Result:
-    """Run a command that asks corosync; its status is `LATE` when corosync does not answer soon."""
-    line = ("timeout %s sh -c %s", seconds(PROMPT), command)
+    """Run a corosync tool with a short timeout, after which its status is `TIMED_OUT`."""
+    line = ("timeout %s sh -c %s", seconds(ANSWER_SECONDS), command)
     FACT_CACHE.declare(quote(*line))
-    return node.run(*line, timeout=4 * PROMPT)
+    return node.run(*line, timeout=4 * ANSWER_SECONDS)
 
 
-def members(cmap: dict[str, str]) -> dict[int, str]:
-    """node id -> `joined` or `left`, as this node sees the membership
-    (runtime.members.N.status).
-    """
-    found = {}
+def parse_members(cmap: dict[str, str]) -> dict[int, str]:
+    """Return node id -> `joined` or `left`, from the keys runtime.members.N.status."""
+    statuses = {}
     for key, value in cmap.items():
         match = re.fullmatch(rf"runtime\.members\.{NUMBER}\.status", key)
         if match:
-            number = int(match[1])
-            found[number] = value
-    return found
+            node_id = int(match[1])
+            statuses[node_id] = value
+    return statuses
 
 
 def joined(node: Shell) -> list[int]:
-    """The ids of the members that this node sees joined, sorted; empty when corosync does
-    not run.
-    """
+    """Return the sorted ids of the members that this node sees; none if corosync is down."""
     try:
-        seen = members(cmap(node))
+        statuses = parse_members(cmap(node))
     except StudentError:
         return []
-    return sorted(number for number, status in seen.items() if status == "joined")
+    return sorted(node_id for node_id, status in statuses.items() if status == "joined")
 
 
-def identities(cmap: dict[str, str]) -> dict[int, tuple[str, str]]:
-    """node id -> (name, address): the name in the node list, and the address in the membership.
+def parse_identities(cmap: dict[str, str]) -> dict[int, tuple[str, str]]:
+    """Return node id -> (its name in the node list, its address in the membership).
 
     Either is empty when it is not known.
     """
-    found = {}
-    for key, number in cmap.items():
-        place = re.fullmatch(r"nodelist\.node\.([0-9]+)\.nodeid", key)
-        if place and re.fullmatch(NUMBER, number):
-            name = cmap.get(f"nodelist.node.{place[1]}.name", "")
-            links = cmap.get(f"runtime.members.{number}.ip", "")
+    nodes = {}
+    for key, node_id in cmap.items():
+        entry = re.fullmatch(r"nodelist\.node\.([0-9]+)\.nodeid", key)
+        if entry and re.fullmatch(NUMBER, node_id):
+            name = cmap.get(f"nodelist.node.{entry[1]}.name", "")
+            links = cmap.get(f"runtime.members.{node_id}.ip", "")
             address = re.search(r"r\(0\) ip\(([^)]+)\)", links)
-            found[int(number)] = (name, address[1] if address else "")
-    return found
+            nodes[int(node_id)] = (name, address[1] if address else "")
+    return nodes
 
 
-def links(stats: dict[str, str]) -> dict[tuple[int, int], bool]:
-    """(node id, link) -> connected, from the statistics map (stats.knet.nodeN.linkM.connected)."""
-    found = {}
+def parse_links(stats: dict[str, str]) -> dict[tuple[int, int], bool]:
+    """Return (node id, link number) -> whether it is connected, from the statistics map."""
+    states = {}
     for key, value in stats.items():
         match = re.fullmatch(rf"stats\.knet\.node{NUMBER}\.link{NUMBER}\.connected", key)
         if match:
             node, link = int(match[1]), int(match[2])
-            found[node, link] = value == "1"
-    return found
+            states[node, link] = value == "1"
+    return states
 
 
 def timeouts(cmap: dict[str, str]) -> tuple[int, int]:
-    """(token, consensus) in ms as they are in effect: token grows with the number of nodes
-    (corosync.conf(5)).
+    """Return the effective token and consensus timeouts, in ms.
 
-    Raises StudentError when the map has no such numbers.
+    The token grows with the number of nodes (corosync.conf(5)). Raises StudentError if the map has
+    no such numbers.
     """
-    token = _number(cmap, "runtime.config.totem.token")
-    consensus = _number(cmap, "runtime.config.totem.consensus")
+    token = _get_number(cmap, "runtime.config.totem.token")
+    consensus = _get_number(cmap, "runtime.config.totem.consensus")
     return token, consensus
 
 
-def connecting(cmap: dict[str, str], link: int) -> int:
-    """How long a link takes to connect, in ms: it needs `knet_pong_count` answers, one for each
-    `knet_ping_interval` (corosync.conf(5)). Raises StudentError when the map has no interval.
+def compute_connect_time(cmap: dict[str, str], link: int) -> int:
+    """Return how long a link takes to connect, in ms.
+
+    A link needs `knet_pong_count` answers (2 by default), one per `knet_ping_interval`
+    (corosync.conf(5)). Raises StudentError if the map has no interval.
     """
-    interval = _number(cmap, f"runtime.config.totem.interface.{link}.knet_ping_interval")
-    pongs = f"totem.interface.{link}.knet_pong_count"
-    return interval * _number({pongs: "2", **cmap}, pongs)
+    interval = _get_number(cmap, f"runtime.config.totem.interface.{link}.knet_ping_interval")
+    pong_key = f"totem.interface.{link}.knet_pong_count"
+    return interval * _get_number({pong_key: "2", **cmap}, pong_key)
 
 
-def _number(cmap: dict[str, str], key: str) -> int:
+def _get_number(cmap: dict[str, str], key: str) -> int:
     value = cmap.get(key, "")
     if not re.fullmatch(NUMBER, value):
         raise StudentError(
@@ -147,8 +146,8 @@ def _number(cmap: dict[str, str], key: str) -> int:
     return int(value)
 
 
-def encrypts(cmap: dict[str, str]) -> bool:
-    """Is a cipher in force?
+def is_encrypting(cmap: dict[str, str]) -> bool:
+    """Tell whether corosync is configured to encrypt its traffic.
 
     `secauth: on` means aes256 unless `crypto_cipher` says otherwise (corosync.conf(5)).
     """
@@ -156,28 +155,28 @@ def encrypts(cmap: dict[str, str]) -> bool:
     if cmap.get("totem.secauth") == "on":
         default = "aes256"
     cipher = cmap.get("totem.crypto_cipher", default)
-    return transport(cmap) == "knet" and cipher != "none"
+    return get_transport(cmap) == "knet" and cipher != "none"
 
 
-def transport(cmap: dict[str, str]) -> str:
-    """knet, or one of the deprecated udpu and udp, which cannot encrypt (corosync.conf(5))."""
+def get_transport(cmap: dict[str, str]) -> str:
+    """Return the transport: knet, or the deprecated udpu or udp, which cannot encrypt."""
     return cmap.get("totem.transport", "knet")
 
 
-def encrypted(node: Shell) -> int:
-    """How many encrypted packets knet has sent since it started (cmap_keys(7)).
+def count_encrypted_packets(node: Shell) -> int:
+    """Return how many encrypted packets knet has sent since it started (cmap_keys(7)).
 
     Raises StudentError when corosync is down.
     """
     key = "stats.knet.handle.tx_crypt_packets"
-    return _number({key: "0", **cmap(node, "stats")}, key)
+    return _get_number({key: "0", **cmap(node, "stats")}, key)
 
 
 # -- quorum ----------------------------------------------------------------------------------------
 
 
 def quorate(node: Shell) -> bool | None:
-    """Does this node's partition have quorum? None: corosync or its quorum service does not answer.
+    """Tell whether this node's partition has quorum; None if corosync does not answer.
 
     The exit status of `corosync-quorumtool -s` says it: 0 quorate, 2 not quorate, 1 error.
     """
@@ -185,16 +184,16 @@ def quorate(node: Shell) -> bool | None:
     return {0: True, 2: False}.get(result.status)
 
 
-def needed(node: Shell) -> int | None:
-    """How many votes make a quorum here, as votequorum computed it; None when it does not answer.
+def read_quorum_votes(node: Shell) -> int | None:
+    """Return how many votes make a quorum here; None if votequorum does not answer.
 
     No map has this number; `corosync-quorumtool -s` prints it as `Quorum: N`.
     """
     result = run_promptly(node, "corosync-quorumtool -s")
-    found = re.search(rf"^Quorum:\s+{NUMBER}", result.stdout, re.M)
-    if not found:
+    match = re.search(rf"^Quorum:\s+{NUMBER}", result.stdout, re.M)
+    if not match:
         return None
-    return int(found[1])
+    return int(match[1])
 
 
 #: Flag in the output of `corosync-quorumtool -s` -> the option of votequorum(5) that is in force.
@@ -207,19 +206,19 @@ FLAGS = {
 }
 
 
-def rules(node: Shell) -> list[str]:
-    """The options in `FLAGS` that are in force on the node; empty when votequorum does not answer.
+def read_quorum_rules(node: Shell) -> list[str]:
+    """Return the effective options among `FLAGS`; none if votequorum does not answer.
 
     The map may say something else: votequorum reads most of them only when it starts, and a reload
     changes only the map.
     """
-    return parse_rules(run_promptly(node, "corosync-quorumtool -s").stdout)
+    return parse_quorum_rules(run_promptly(node, "corosync-quorumtool -s").stdout)
 
 
-def parse_rules(text: str) -> list[str]:
-    """The options in `FLAGS` that are in force, from the output of `corosync-quorumtool -s`."""
-    found = re.search(r"^Flags:(.*)", text, re.M)
-    words = found[1].split() if found else []
+def parse_quorum_rules(text: str) -> list[str]:
+    """Return the effective options among `FLAGS`, from `corosync-quorumtool -s`."""
+    match = re.search(r"^Flags:(.*)", text, re.M)
+    words = match[1].split() if match else []
     return [FLAGS[word] for word in words if word in FLAGS]
 
 
@@ -264,12 +263,13 @@ SECTIONS = {
     "totem.interface.member",
 }
 #: Sections that belong to a quorum device, to resource monitoring and to nozzle(5).
-OTHERS = ("quorum.device", "resources", "nozzle")
+PLUGIN_SECTIONS = ("quorum.device", "resources", "nozzle")
 
 
 def walk_conf(text: str) -> Iterator[tuple[list[str], str]]:
-    """For each line of corosync.conf(5) that opens a section or gives an option: the sections that
-    it is in, and the line. A section's own line counts as inside it.
+    """Yield (enclosing sections, line) for each option and section header of a corosync.conf.
+
+    A header counts as inside its own section.
     """
     path: list[str] = []
     for line in map(str.strip, text.split("\n")):
@@ -285,36 +285,36 @@ def walk_conf(text: str) -> Iterator[tuple[list[str], str]]:
         yield list(path), line
 
 
-def unknown_sections(text: str) -> list[str]:
-    """Sections of the file that no part of corosync reads, sorted: `totem.logging`, `service`."""
-    found = set()
+def find_unknown_sections(text: str) -> list[str]:
+    """Return the file's sections that corosync ignores, such as `totem.logging`, sorted."""
+    sections = set()
     for path, line in walk_conf(text):
         name = ".".join(path)
-        if line.endswith("{") and name not in SECTIONS and not name.startswith(OTHERS):
-            found.add(name)
-    return sorted(found)
+        if line.endswith("{") and name not in SECTIONS and not name.startswith(PLUGIN_SECTIONS):
+            sections.add(name)
+    return sorted(sections)
 
 
-def unknown_options(cmap: dict[str, str]) -> list[str]:
-    """Keys of the map that come from the file, but that corosync does not know, sorted.
+def find_unknown_options(cmap: dict[str, str]) -> list[str]:
+    """Return the map's keys that come from the file, but that corosync does not know, sorted.
 
     If corosync has an option with a similar name, the key is followed by that name. Sections that
     belong to plugins are passed over.
     """
-    found = []
+    unknown_keys = []
     for key in cmap:
-        section, option = _option(key)
-        known = OPTIONS[section].split() if section else []
-        if section and option not in known:
-            found.append(key.removesuffix(option) + add_closest_match(option, known))
-    return sorted(found)
+        section, option = _split_key(key)
+        known_options = OPTIONS[section].split() if section else []
+        if section and option not in known_options:
+            unknown_keys.append(key.removesuffix(option) + add_closest_match(option, known_options))
+    return sorted(unknown_keys)
 
 
 def find_misspelt_options(cmap: dict[str, str]) -> dict[str, str]:
     """Return each unknown key that resembles a known option -> the key that was probably meant."""
     corrections = {}
     for key in sorted(cmap):
-        section, option = _option(key)
+        section, option = _split_key(key)
         known_options = OPTIONS[section].split() if section else []
         closest = get_close_matches(option, known_options, n=1, cutoff=0.75)
         if closest and option not in known_options:
@@ -324,25 +324,26 @@ def find_misspelt_options(cmap: dict[str, str]) -> dict[str, str]:
 
 # -- what is in force, and what would be after the next start --------------------------------------
 
-#: Prints what `settings` parses. corosync-quorumtool fails without quorum or without its provider,
+#: Prints what `parse_settings` parses. corosync-quorumtool fails without quorum or without its provider,
 #: which is no error here.
-ASK = "corosync-cmapctl -m icmap && ss -Hunap && { corosync-quorumtool -s || true; }"
+SETTINGS_COMMAND = "corosync-cmapctl -m icmap && ss -Hunap && { corosync-quorumtool -s || true; }"
 #: Keys that corosync itself or pcs adds to the options of the file.
-ADDED = re.compile(
+AUTOMATIC_KEYS = re.compile(
     r"nodelist\.local_node_pos|totem\.interface\.\d+\.bindnetaddr|quorum\.cancel_wait_for_all"
     r"|totem\.cluster_uuid"
 )
+#: The key under which we list corosync's sockets among its settings.
 SOCKETS = "UDP sockets"
 #: A socket of corosync in the output of ss(8): State Recv-Q Send-Q Local:Port Peer:Port Process.
 SOCKET = re.compile(rf'\S+ +\S+ +\S+ +(\S+):{NUMBER} .*"corosync"')
-#: What follows from the options.
+#: The values that corosync derives from its options.
 EFFECTIVE = {"runtime.config.totem.token", "runtime.config.totem.consensus", SOCKETS}
-#: Ports from here on are chosen by the kernel for one socket (ip_local_port_range in ip-sysctl).
-CHOSEN = 32768
+#: The kernel chooses ports from this number on by itself (ip_local_port_range in ip-sysctl).
+FIRST_EPHEMERAL_PORT = 32768
 
 
-def start_problem(node: Shell) -> str:
-    """Why corosync does not start on this node, in its own words; `it would start` if it does."""
+def explain_failed_start(node: Shell) -> str:
+    """Start a trial copy of corosync, and return its error, or "but it would start"."""
     try:
         trial_start.run(node, "corosync.service", "corosync-cmapctl totem.version")
     except StudentError as error:
@@ -350,91 +351,94 @@ def start_problem(node: Shell) -> str:
     return "but it would start"
 
 
-def file_read(node: Shell) -> str:
-    """The configuration file of the running corosync: `-c` on its command line (corosync(8))."""
+def find_config_path(node: Shell) -> str:
+    """Return the path of the running corosync's configuration file, which `-c` can change."""
     command = FACT_CACHE.declare("xargs -0 -n 1 < /proc/$(pidof -s corosync)/cmdline")
-    words = node.run(command, timeout=10).stdout
-    found = re.search(r"^-c\n?(.+)$", words, re.M)
-    return found[1] if found else "/etc/corosync/corosync.conf"
+    arguments = node.run(command, timeout=10).stdout
+    match = re.search(r"^-c\n?(.+)$", arguments, re.M)
+    return match[1] if match else "/etc/corosync/corosync.conf"
 
 
-def key_file(node: Shell) -> str:
-    """The file with the key that the members share (corosync.conf(5), keyfile and key)."""
+def find_key_path(node: Shell) -> str:
+    """Return the path of the file with the members' shared key (corosync.conf(5), keyfile)."""
     options = cmap(node)
     if "totem.key" in options and "totem.keyfile" not in options:
-        return file_read(node)
+        return find_config_path(node)
     return options.get("totem.keyfile", "/etc/corosync/authkey")
 
 
-def not_in_force(node: Shell) -> dict[str, str]:
-    """Where the running corosync differs from what it would be after its next start:
-    option -> `VALUE at the next start, VALUE now`.
+def find_pending_changes(node: Shell) -> dict[str, str]:
+    """Return each option that a restart would change -> `X at the next start, Y now`.
 
     Raises StudentError when corosync does not answer, or would not start again.
     """
-    running = settings(ask(node, ASK))
-    started = settings(trial_start.run(node, "corosync.service", ASK))
-    return differing(started, running)
+    running = parse_settings(ask(node, SETTINGS_COMMAND))
+    started = parse_settings(trial_start.run(node, "corosync.service", SETTINGS_COMMAND))
+    return compare_settings(started, running)
 
 
-def settings(answer: str) -> dict[str, str]:
-    """The options of a corosync, and what it made of them, from the output of `ASK`."""
+def parse_settings(answer: str) -> dict[str, str]:
+    """Return corosync's options and their effects, from the output of `SETTINGS_COMMAND`."""
     cmap = parse_cmap(answer)
-    found = {"totem.transport": "knet"}
+    options = {"totem.transport": "knet"}
     for key, value in cmap.items():
-        is_option = any(_option(key)) or key.startswith("uidgid.config.")
-        if key in EFFECTIVE or (is_option and not ADDED.fullmatch(key)):
-            found[key] = value
+        is_option = any(_split_key(key)) or key.startswith("uidgid.config.")
+        if key in EFFECTIVE or (is_option and not AUTOMATIC_KEYS.fullmatch(key)):
+            options[key] = value
     # A reload can remove the provider from the map, and the provider keeps running (cfg.c).
-    found.pop("quorum.provider", None)
+    options.pop("quorum.provider", None)
     if "runtime.votequorum.this_node_id" in cmap:
-        found["quorum.provider"] = "corosync_votequorum"
+        options["quorum.provider"] = "corosync_votequorum"
     # A reload changes these options in the map, but most of them not in votequorum.
     for option in FLAGS.values():
-        found.pop(f"quorum.{option}", None)
-    for option in parse_rules(answer):
-        found[f"quorum.{option}"] = "1"
+        options.pop(f"quorum.{option}", None)
+    for option in parse_quorum_rules(answer):
+        options[f"quorum.{option}"] = "1"
     sockets = {f"{address}:{port}" for address, port in parse_sockets(answer)}
-    return {**found, SOCKETS: " ".join(sorted(sockets))}
+    return {**options, SOCKETS: " ".join(sorted(sockets))}
 
 
 def parse_sockets(answer: str) -> list[tuple[str, str]]:
-    """The (address, port) of each UDP socket of corosync in the output of `ss -Hunap`; the port is
-    `*` where the kernel chose it."""
-    found = []
+    """Return (address, port) for each UDP socket of corosync in the output of `ss -Hunap`.
+
+    The port is `*` if the kernel has chosen it.
+    """
+    sockets = []
     for line in answer.split("\n"):
         match = SOCKET.match(line)
         if match:
             address, port = match.groups()
-            found.append((address.strip("[]"), port if int(port) < CHOSEN else "*"))
-    return found
+            sockets.append((address.strip("[]"), port if int(port) < FIRST_EPHEMERAL_PORT else "*"))
+    return sockets
 
 
-def differing(started: dict[str, str], running: dict[str, str]) -> dict[str, str]:
-    """Where two `settings` differ, also by what one of them lacks:
-    option -> `VALUE at the next start, VALUE now`."""
-    found = {}
+def compare_settings(started: dict[str, str], running: dict[str, str]) -> dict[str, str]:
+    """Compare two results of `parse_settings`: option -> `X at the next start, Y now`.
+
+    Values that only follow from options are reported only if no option differs.
+    """
+    differences = {}
     for key in sorted({*started, *running}):
         if started.get(key) != running.get(key):
             after, now = started.get(key, "nothing"), running.get(key, "nothing")
             if key == "totem.key":
                 after, now = "another secret", "a secret"
-            found[key] = f"{after} at the next start, {now} now"
-    options = {key: text for key, text in found.items() if key not in EFFECTIVE}
-    return options or found
+            differences[key] = f"{after} at the next start, {now} now"
+    options = {key: text for key, text in differences.items() if key not in EFFECTIVE}
+    return options or differences
 
 
-def unloaded_options(text: str, cmap: dict[str, str]) -> list[str]:
+def find_unloaded_options(text: str, cmap: dict[str, str]) -> list[str]:
     """Describe each membership option that differs between a file and the running corosync.
 
-    This is quicker than `not_in_force`, because it starts nothing, but it sees less.
+    This is quicker than `find_pending_changes`, because it starts nothing, but it sees less.
     """
     in_file = _parse_conf_as_cmap(text)
     differences = []
     for key in sorted({*in_file, *cmap}):
-        section, _ = _option(key)
+        section, _ = _split_key(key)
         is_compared = section in ("totem", "quorum", "nodelist.node") and key != "totem.key"
-        if is_compared and not ADDED.fullmatch(key) and in_file.get(key) != cmap.get(key):
+        if is_compared and not AUTOMATIC_KEYS.fullmatch(key) and in_file.get(key) != cmap.get(key):
             now, saved = cmap.get(key, "unset"), in_file.get(key, "unset")
             differences.append(f"{key} is {now} in the running corosync, but {saved} in the file")
     return differences
@@ -457,10 +461,8 @@ def _parse_conf_as_cmap(text: str) -> dict[str, str]:
     return options
 
 
-def _option(key: str) -> tuple[str, str]:
-    """(section, option) of a key that comes from the file; two empty texts for any other key of the
-    map.
-    """
+def _split_key(key: str) -> tuple[str, str]:
+    """Split a key into (section, option) if it comes from the file; else return two ""."""
     numbered = re.fullmatch(r"(totem\.interface|nodelist\.node)\.\d+\.(\w+)", key)
     if numbered:
         return numbered[1], numbered[2]

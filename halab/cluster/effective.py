@@ -1,4 +1,4 @@
-"""The values in force: what pacemaker makes of a CIB.
+"""Find the effective values in a CIB, for checks that must accept every way to write them.
 
 A CIB may give a value many times: in sets with rules and scores, in a template, by `id-ref`, as a
 default. Pacemaker decides which one counts, so this module asks pacemaker. `crm_simulate` computes
@@ -21,8 +21,8 @@ from halab.core.shell import Shell
 ONLINE = {"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"}
 #: The id of the resource that a copy of the CIB gets to show the defaults of all resources.
 PLAIN = "halab-plain"
-#: The state of a node, and the attributes that keep resources away from it or promote them.
-_IN_THE_WAY = """lrm | transient_attributes
+#: An XPath for a node's history, and the attributes that keep resources away or promote them.
+_OBSTACLES = """lrm | transient_attributes
     | .//nvpair[@name='standby' or @name='maintenance' or starts-with(@name, 'master-')]"""
 
 
@@ -49,45 +49,45 @@ class Resource:
 
 
 def resources(node: Shell, cib: Element, place: str) -> dict[str, Resource]:
-    """id -> each resource as pacemaker would start it on the node called `place`.
+    """Return each resource by id, as pacemaker would start it on the node called `place`.
 
     `PLAIN` among them has nothing but defaults. Cluster options, constraints and `target-role` play
-    no part. Raises as `scheduler.graph` does.
+    no part. Raises as `scheduler.compute_graph` does.
     """
-    return parse_resources(scheduler.graph(node, _at_first(cib, place)))
+    return parse_resources(scheduler.compute_graph(node, _copy_for_fresh_start(cib, place)))
 
 
 def parse_resources(graph: Element) -> dict[str, Resource]:
-    """The resources that a transition graph starts. Raises StudentError."""
+    """Return the resources that a transition graph starts, by id. Raises StudentError."""
     monitors: dict[str, list[Monitor]] = {}
     starts = {}
     for action in graph.iterfind("./synapse/action_set/rsc_op"):
         primitive, attributes = action.find("primitive"), action.find("attributes")
         if primitive is None or attributes is None:
             continue
-        name = resource_tree.primitive_of(primitive.get("id", ""))
+        name = resource_tree.strip_instance_number(primitive.get("id", ""))
         if action.get("operation") == "start":
             starts[name] = (primitive, attributes)
-        interval = _number(attributes, "interval")
+        interval = _get_meta_number(attributes, "interval")
         if action.get("operation") == "monitor" and interval:
-            timeout = _number(attributes, "timeout")
-            monitor = Monitor(interval, timeout, _number(attributes, "start_delay"))
+            timeout = _get_meta_number(attributes, "timeout")
+            monitor = Monitor(interval, timeout, _get_meta_number(attributes, "start_delay"))
             monitors.setdefault(name, []).append(monitor)
 
-    found = {}
+    parsed = {}
     for name, (primitive, attributes) in starts.items():
         agent = [primitive.get(key) for key in ("class", "provider", "type")]
-        found[name] = Resource(
+        parsed[name] = Resource(
             agent=":".join(text for text in agent if text),
-            params=_params(attributes),
-            timeout=_number(attributes, "timeout"),
-            monitors=tuple(sorted(monitors.get(name, []), key=lambda one: one.interval)),
+            params=_get_params(attributes),
+            timeout=_get_meta_number(attributes, "timeout"),
+            monitors=tuple(sorted(monitors.get(name, []), key=lambda monitor: monitor.interval)),
         )
-    return found
+    return parsed
 
 
-def _number(attributes: Element, name: str) -> int:
-    """A number among the meta attributes of an action; 0 if it is missing. Raises StudentError."""
+def _get_meta_number(attributes: Element, name: str) -> int:
+    """Return a numeric meta attribute of an action, or 0 if it is missing."""
     value = attributes.get(f"CRM_meta_{name}", "0")
     try:
         return int(value)
@@ -95,16 +95,16 @@ def _number(attributes: Element, name: str) -> int:
         raise StudentError(f"a number for {name} in pacemaker's transition", repr(value)) from None
 
 
-def _params(attributes: Element) -> dict[str, str]:
-    """The agent's parameters among the attributes of an action."""
-    found = {}
+def _get_params(attributes: Element) -> dict[str, str]:
+    """Return the agent's parameters among the attributes of an action."""
+    params = {}
     for key, value in attributes.items():
         if not str(key).startswith("CRM_meta_") and key != "crm_feature_set":
-            found[str(key)] = str(value)
-    return found
+            params[str(key)] = str(value)
+    return params
 
 
-def _at_first(cib: Element, place: str) -> Element:
+def _copy_for_fresh_start(cib: Element, place: str) -> Element:
     """Return a copy of the CIB from which pacemaker would start every resource on node `place`.
 
     Nothing runs yet in this copy, and it has no other nodes, no cluster options and no constraints.
@@ -122,7 +122,7 @@ def _at_first(cib: Element, place: str) -> Element:
     etree.SubElement(operations, "op", id=f"{PLAIN}-op", name="monitor", interval="1min")
     for primitive in changed.iter("primitive"):
         scheduler.set_meta(primitive, {"target-role": "Started"})
-    return scheduler.managed(changed)
+    return scheduler.copy_with_all_managed(changed)
 
 
 def _add_missing_node_states(cib: Element) -> None:
@@ -144,7 +144,7 @@ def _keep_only_node(cib: Element, name: str) -> None:
             scheduler.remove(element)
             continue
         # The node's other attributes stay, because a rule may choose a value by them.
-        obstacles: Any = element.xpath(_IN_THE_WAY)
+        obstacles: Any = element.xpath(_OBSTACLES)
         for obstacle in obstacles:
             scheduler.remove(obstacle)
         if element.tag == "node_state":
@@ -153,15 +153,17 @@ def _keep_only_node(cib: Element, name: str) -> None:
 
 
 def options(node: Shell, cib: Element) -> dict[str, str]:
-    """name -> value of the cluster options in force, of those that the CIB sets.
+    """Return name -> effective value for the cluster options that the CIB sets.
 
     Pacemaker chooses among the sets of `crm_config` as it does among the sets of a resource's
     parameters, except that `cib-bootstrap-options` comes first. So a resource that has these sets
-    shows the choice. Raises as `scheduler.graph` does.
+    shows the choice. Raises as `scheduler.compute_graph` does.
     """
-    places = [one.get("uname", "") for one in cib.iterfind("./configuration/nodes/node")]
-    changed = _at_first(cib, places[0])
-    plain = next(one for one in changed.iter("primitive") if one.get("id") == PLAIN)
+    node_names = [member.get("uname", "") for member in cib.iterfind("./configuration/nodes/node")]
+    changed = _copy_for_fresh_start(cib, node_names[0])
+    plain = next(
+        primitive for primitive in changed.iter("primitive") if primitive.get("id") == PLAIN
+    )
     for properties in cib.iterfind("./configuration/crm_config/cluster_property_set"):
         parameters = copy.deepcopy(properties)
         parameters.tag = "instance_attributes"
@@ -170,56 +172,63 @@ def options(node: Shell, cib: Element) -> dict[str, str]:
             plain.insert(0, parameters)
         else:
             plain.append(parameters)
-    return parse_resources(scheduler.graph(node, changed))[PLAIN].params
+    return parse_resources(scheduler.compute_graph(node, changed))[PLAIN].params
 
 
 def meta(node: Shell, resource: str, name: str) -> str:
-    """The value in force of a resource's meta attribute, such as `failure-timeout`; empty if it has
-    none. Raises StudentError when pacemaker does not answer or has no such resource.
+    """Return the effective value of a resource's meta attribute, such as `failure-timeout`.
+
+    It is empty if there is none. Raises StudentError if pacemaker does not answer or has no such
+    resource.
     """
     command = "crm_resource --resource %s --meta --get-parameter %s --output-as=xml"
-    answer = pacemaker.result(node.run(command, resource, name, timeout=20).stdout)
+    answer = pacemaker.parse_result(node.run(command, resource, name, timeout=20).stdout)
     return answer.findtext("./list/item") or ""
 
 
-def timeouts(node: Shell, cib: Element) -> dict[tuple[str, str], int]:
-    """(resource, operation) -> how long this start, stop or monitor may take, in ms.
+def compute_timeouts(node: Shell, cib: Element) -> dict[tuple[str, str], int]:
+    """Return (resource, operation) -> the timeout of this start, stop or monitor, in ms.
 
     Of several monitors, the longest timeout counts. A stop is known only if the resource runs.
-    Raises as `scheduler.graph` does.
+    Raises as `scheduler.compute_graph` does.
     """
     stopping = copy.deepcopy(cib)
     scheduler.set_option(stopping, "stop-all-resources", "true")
-    found: dict[tuple[str, str], int] = {}
-    for changed in (_at_first(cib, node.name), stopping):
-        for action in scheduler.graph(node, changed).iterfind("./synapse/action_set/rsc_op"):
+    longest: dict[tuple[str, str], int] = {}
+    for changed in (_copy_for_fresh_start(cib, node.name), stopping):
+        for action in scheduler.compute_graph(node, changed).iterfind(
+            "./synapse/action_set/rsc_op"
+        ):
             primitive, attributes = action.find("primitive"), action.find("attributes")
             if primitive is not None and attributes is not None:
-                name = primitive.get("id", ""), action.get("operation", "")
-                found[name] = max(found.get(name, 0), _number(attributes, "timeout"))
-    return found
+                key = primitive.get("id", ""), action.get("operation", "")
+                longest[key] = max(longest.get(key, 0), _get_meta_number(attributes, "timeout"))
+    return longest
 
 
-def locations(node: Shell, cib: Element, resource: str) -> list[str]:
+def find_effective_locations(node: Shell, cib: Element, resource: str) -> list[str]:
     """Return the ids of the location constraints that make a resource prefer or avoid nodes.
 
     A constraint may concern the resource or its group, by a name, a pattern, a set or a rule. If
     all constraints together add the same score to every node, they state no preference. Raises as
-    `scheduler.graph` does.
+    `scheduler.compute_graph` does.
     """
     constraints = cib.findall("./configuration/constraints/rsc_location")
     if not constraints:
         return []
-    names = [resource, *(outer.get("id", "") for outer in resource_tree.around(cib, resource))]
-    free_cib = scheduler.unconstrained(cib)
+    names = [
+        resource,
+        *(outer.get("id", "") for outer in resource_tree.list_parents(cib, resource)),
+    ]
+    free_cib = scheduler.copy_without_constraints(cib)
     etree.strip_elements(free_cib, "lrm")  # an infinite stickiness would hide a score
-    free_scores = scheduler.scores(node, free_cib, names)
+    free_scores = scheduler.compute_scores(node, free_cib, names)
 
     def compute_gains(added: list[Element]) -> set[tuple[float, ...]]:
         """Return what these constraints add to each node's scores. Equal nodes count once."""
         constrained_cib = copy.deepcopy(free_cib)
         next(constrained_cib.iter("constraints")).extend(map(copy.deepcopy, added))
-        new_scores = scheduler.scores(node, constrained_cib, names)
+        new_scores = scheduler.compute_scores(node, constrained_cib, names)
         gains: dict[str, tuple[float, ...]] = {}
         for (node_name, old), (_, new) in zip(free_scores, new_scores, strict=False):
             gain = 0 if old == new else pacemaker.parse_score(new) - pacemaker.parse_score(old)

@@ -1,9 +1,8 @@
-"""Fencing: a node that no longer answers is powered off before its resources start elsewhere.
+"""Query the fencing history, and whether the cluster would fence a node.
 
 The agent is fence_xvm of Debian's fence-virt, and `halab.lab.fence_device` is the device that
-answers it.
-Chapter 07 switches fencing on. What happened is read from pacemaker's fencer on each
-node (stonith_admin(8), `--history`).
+answers it. Chapter 07 switches fencing on. We read what has happened from pacemaker's fencer on
+each node (stonith_admin(8), `--history`).
 """
 
 from dataclasses import dataclass, fields
@@ -40,7 +39,7 @@ class Event:
     def at(self) -> float:
         """When it ended, in s since 1970; infinite while it has not.
 
-        Raises StudentError for no such time.
+        Raises StudentError if `completed` is not a valid time.
         """
         if not self.completed:
             return float("inf")
@@ -52,27 +51,25 @@ class Event:
             raise StudentError("the time when fencing ended", repr(self.completed)) from None
 
     def __str__(self) -> str:
-        asked = self.origin or "nobody"
-        done = self.delegate or "nobody"
-        return (
-            f"{self.action} of {self.target}, asked for by {asked}, done by {done}: {self.status}"
-        )
+        origin = self.origin or "nobody"
+        delegate = self.delegate or "nobody"
+        return f"{self.action} of {self.target}, asked for by {origin}, done by {delegate}: {self.status}"
 
 
 def parse_history(text: str) -> tuple[Event, ...]:
-    """The events in the output of `stonith_admin --history --output-as=xml`, newest first.
+    """Return the events in the XML output of `stonith_admin --history`, newest first.
 
     Raises StudentError when it is no such document.
     """
-    found = []
-    for element in pacemaker.result(text).iterfind("./list/fence_event"):
+    events = []
+    for element in pacemaker.parse_result(text).iterfind("./list/fence_event"):
         values = [element.get(field.name, "") for field in fields(Event)]
-        found.append(Event(*values))
-    return tuple(found)
+        events.append(Event(*values))
+    return tuple(events)
 
 
-def clock(node: Shell) -> float:
-    """What time it is on the node, in s since 1970. Raises StudentError when it does not say so."""
+def read_clock(node: Shell) -> float:
+    """Return the node's time in seconds since 1970. Raises StudentError for any other answer."""
     text = node.check_output("date +%s.%N", timeout=10)
     try:
         return float(text)
@@ -80,26 +77,29 @@ def clock(node: Shell) -> float:
         raise StudentError(f"the time of {node.name} in seconds", repr(text)) from None
 
 
-def history(node: Shell, since: float = 0) -> tuple[Event, ...]:
-    """What this node's fencer remembers, newest first: events that ended after `since` (s, see
-    `clock`) or have not ended. A fencer that starts asks the others for what they remember.
+def read_history(node: Shell, since: float = 0) -> tuple[Event, ...]:
+    """Return the events that this node's fencer remembers, newest first.
 
-    Raises StudentError when the fencer does not answer.
+    Events that ended before `since`, a time from `read_clock`, are left out. A fencer that starts
+    gets the history from the others. Raises StudentError if the fencer does not answer.
     """
     # Without --verbose stonith_admin 3.0 prints one event, and not the newest.
     answer = node.run("stonith_admin --history '*' --verbose --output-as=xml", timeout=20)
     try:
         return tuple(event for event in parse_history(answer.stdout) if event.at >= since)
     except StudentError as error:
-        seen = answer.stderr.strip() or error.seen
-        raise Unobserved(f"the fencer answers on {node.name}", seen, pacemaker.SERVICE) from None
+        reason = answer.stderr.strip() or error.seen
+        raise Unobserved(f"the fencer answers on {node.name}", reason, pacemaker.SERVICE) from None
 
 
-def planned(node: Shell, lost: str) -> str:
-    """What the cluster would do if the node `lost` stopped answering and the others had quorum:
-    `reboot` or `off`; empty if it would not fence the node. Raises as `scheduler.graph` does.
+def predict_action(node: Shell, lost: str) -> str:
+    """Return how the cluster would fence the node `lost`: `reboot`, `off`, or "" for not at all.
+
+    We assume that the other nodes have quorum. Raises as `scheduler.compute_graph` does.
     """
-    simulated = scheduler.graph(node, pacemaker.cib(node), "--quorum", "true", "--node-fail", lost)
+    simulated = scheduler.compute_graph(
+        node, pacemaker.cib(node), "--quorum", "true", "--node-fail", lost
+    )
     for event in simulated.iterfind("./synapse/action_set/crm_event[@operation='stonith']"):
         attributes = event.find("attributes")
         if event.get("on_node") == lost and attributes is not None:
@@ -107,14 +107,16 @@ def planned(node: Shell, lost: str) -> str:
     return ""
 
 
-def enabled(node: Shell) -> bool:
-    """Would the cluster fence one of its nodes if it stopped answering?"""
-    names = [one.get("uname", "") for one in pacemaker.cib(node).iterfind(".//nodes/node")]
-    return bool(names) and bool(planned(node, names[-1]))
+def is_enabled(node: Shell) -> bool:
+    """Tell whether the cluster would fence a node that stops answering."""
+    names = [member.get("uname", "") for member in pacemaker.cib(node).iterfind(".//nodes/node")]
+    return bool(names) and bool(predict_action(node, names[-1]))
 
 
-def delay(token: int, consensus: int) -> int:
-    """Seconds that a node waits at boot before it starts corosync, from corosync's timeouts in ms:
-    longer than the others need to notice that it was gone.
+def compute_boot_delay(token: int, consensus: int) -> int:
+    """Return how many seconds a booting node should wait before it starts corosync.
+
+    The arguments are corosync's timeouts in ms. The delay is longer than the other nodes need to
+    notice that this one was gone.
     """
     return (token + consensus) // 1000 + 2

@@ -10,10 +10,13 @@ from fnmatch import fnmatchcase
 from ipaddress import ip_address, ip_network
 from typing import NamedTuple
 
+#: Whether a rule matches a packet.
 NO, MAYBE, YES = range(3)
+#: A rule's verdict, and the target chain of `jump` or `goto`.
 VERDICT = re.compile(r"(?<!\S)(accept|drop|reject|return|jump|goto)(?: (\S+)|$)")
-#: Statements that are no conditions.
+#: Statements that do not affect the verdict: counters, comments and logging.
 NOISE = re.compile(r'counter( packets \d+ bytes \d+)? ?| comment "[^"]*"|\blog( prefix "[^"]*")? ')
+#: A condition such as `udp dport != { 5404, 5405 }`. Its groups: protocol, key, negation, values.
 CONDITION = re.compile(
     r"(?:(tcp|udp|icmp|th|ip6?|ct|meta) )?"
     r"([sd]port|[sd]addr|state|protocol|l4proto|type|[io]if)(?:name)? (!= )?(\{[^}]*\}|\S+)"
@@ -25,7 +28,7 @@ OPTIONS |= {f"--{port}{many}": port for port in ("sport", "dport") for many in (
 
 
 class Outcome(NamedTuple):
-    """A way in which a packet may leave a chain: the verdict, and the rule and chain that give it."""
+    """A verdict that a packet may get, with the rule and the chain that give it."""
 
     verdict: str
     rule: str
@@ -34,7 +37,10 @@ class Outcome(NamedTuple):
 
 @dataclass
 class Chain:
-    """`rules` has each rule in the words of nft, and as its own tool has printed it."""
+    """A chain of rules. `hook` is empty unless it is a base chain, and `policy` unless that drops.
+
+    `rules` has a pair for each rule: its translation to nft's syntax, and its original text.
+    """
 
     hook: str = ""
     policy: str = ""
@@ -42,7 +48,10 @@ class Chain:
 
 
 class Drop(NamedTuple):
-    """The rule or the policy that discards a packet, its chain, and all rules of that chain."""
+    """A rule or a policy that discards a packet, with its chain and all rules of that chain.
+
+    `certain` is false if the packet might also pass.
+    """
 
     rule: str
     chain: str
@@ -51,7 +60,7 @@ class Drop(NamedTuple):
 
 
 def parse(text: str) -> dict[str, dict[str, Chain]]:
-    """Table -> name -> chain. `policy` is empty unless it drops."""
+    """Return table -> chain name -> chain, from the output of either tool."""
     tables: dict[str, dict[str, Chain]] = {}
     chains: dict[str, Chain] = {}
     chain = None
@@ -60,54 +69,61 @@ def parse(text: str) -> dict[str, dict[str, Chain]]:
             chains = tables[table[1] or table[2]] = {}
         elif name := re.fullmatch(r"chain (\S+) \{", line):
             chain = chains[name[1]] = Chain()
-        elif head := re.match(r":(\S+) (\S+)", line):
-            hook = "" if head[2] == "-" else head[1].lower()
-            chains[head[1]] = Chain(hook, f"-P {head[1]} DROP" if head[2] == "DROP" else "")
+        elif declaration := re.match(r":(\S+) (\S+)", line):
+            hook = "" if declaration[2] == "-" else declaration[1].lower()
+            chains[declaration[1]] = Chain(
+                hook, f"-P {declaration[1]} DROP" if declaration[2] == "DROP" else ""
+            )
         elif rule := re.fullmatch(r"-A (\S+) (.*)", line):
-            chains.setdefault(rule[1], Chain()).rules.append((_as_nft(rule[2]), line))
+            chains.setdefault(rule[1], Chain()).rules.append((_translate_to_nft(rule[2]), line))
         elif line == "}":
             chain = None
-        elif chain and (base := re.match(r"type \w+ hook (\w+)", line)):
-            chain.hook, chain.policy = base[1], "policy drop" if "policy drop" in line else ""
+        elif chain and (base_chain := re.match(r"type \w+ hook (\w+)", line)):
+            chain.hook, chain.policy = base_chain[1], "policy drop" if "policy drop" in line else ""
         elif chain and line:
             line = NOISE.sub("", line).strip()
             chain.rules.append((line.replace('xt target "REJECT"', "reject"), line))
     return tables
 
 
-def _as_nft(rule: str) -> str:
+def _translate_to_nft(rule: str) -> str:
+    """Translate the options of an iptables rule to nft's syntax."""
     words = []
     for negated, option, value in re.findall(r'(! )?(-\S+) ?("[^"]*"|[^-!\s]\S*)?', rule):
         if option in ("-j", "-g"):
-            final = value in ("ACCEPT", "DROP", "REJECT", "RETURN")
-            call = "jump" if option == "-j" else "goto"
-            words.append(value.lower() if final else f"{call} {value}")
+            is_final = value in ("ACCEPT", "DROP", "REJECT", "RETURN")
+            transfer = "jump" if option == "-j" else "goto"
+            words.append(value.lower() if is_final else f"{transfer} {value}")
         elif option not in ("-m", "--comment"):
             value = value.lower().replace(":", "-").replace("+", "*")
             words.append(f"{OPTIONS.get(option, option)} {'!= ' if negated else ''}{value}")
     return " ".join(words)
 
 
-def drops(text: str, hooks: str, packet: dict[str, str]) -> list[Drop]:
-    """What discards a packet at these hooks, or may. Its keys are the words of `CONDITION`."""
-    found = []
+def find_drops(text: str, hooks: str, packet: dict[str, str]) -> list[Drop]:
+    """Return the rules and policies that discard a packet at these hooks, or that may do so.
+
+    `hooks` has their names, separated by spaces. `packet` maps the keys of `CONDITION`, such as
+    `protocol` and `dport`, to the packet's values.
+    """
+    discarding = []
     for table, chains in parse(text).items():
         for name, chain in chains.items():
             if chain.hook not in hooks.split() or table.startswith(("ip6 ", "arp ")):
                 continue
-            ends = _ends(chains, name, packet)
-            for verdict, rule, place in ends:
+            outcomes = _list_outcomes(chains, name, packet)
+            for verdict, rule, chain_name in outcomes:
                 if verdict == "return" and chain.policy:
-                    verdict, rule, place = "drop", chain.policy, name
+                    verdict, rule, chain_name = "drop", chain.policy, name
                 if verdict in ("drop", "reject"):
-                    # These two families see only some devices, under other names.
-                    certain = len(ends) == 1 and not table.startswith(("bridge ", "netdev "))
-                    rules = [shown for _, shown in chains[place].rules]
-                    found.append(Drop(rule, f"{table} {place}", rules, certain))
-    return found
+                    # Bridge and netdev tables see only some devices, so they are never certain.
+                    certain = len(outcomes) == 1 and not table.startswith(("bridge ", "netdev "))
+                    rules = [original_rule for _, original_rule in chains[chain_name].rules]
+                    discarding.append(Drop(rule, f"{table} {chain_name}", rules, certain))
+    return discarding
 
 
-def _ends(chains: dict[str, Chain], name: str, packet: dict[str, str]) -> list[Outcome]:
+def _list_outcomes(chains: dict[str, Chain], name: str, packet: dict[str, str]) -> list[Outcome]:
     """List each way in which the packet may leave the chain `name`, and follow its jumps."""
     outcomes = []
     for rule, original_rule in chains.get(name, Chain()).rules:
@@ -117,13 +133,13 @@ def _ends(chains: dict[str, Chain], name: str, packet: dict[str, str]) -> list[O
         statement = VERDICT.search(rule)
         if not statement:
             continue
-        match = _matches(rule[: statement.start()], packet)
+        match = _match_conditions(rule[: statement.start()], packet)
         if match == NO:
             continue
         verdict, target = statement.groups()
         if verdict in ("jump", "goto"):
             # The target sees this chain as empty, so that a loop of jumps ends.
-            results = _ends(chains | {name: Chain()}, target, packet)
+            results = _list_outcomes(chains | {name: Chain()}, target, packet)
         else:
             results = [Outcome(verdict, original_rule, name)]
         final_results = results
@@ -135,28 +151,33 @@ def _ends(chains: dict[str, Chain], name: str, packet: dict[str, str]) -> list[O
     return [*outcomes, Outcome("return", "", name)]
 
 
-def _matches(conditions: str, packet: dict[str, str]) -> int:
+def _match_conditions(conditions: str, packet: dict[str, str]) -> int:
+    """Return YES, NO or MAYBE: whether the packet meets all conditions of a rule."""
     result = MAYBE if CONDITION.sub("", conditions).strip() else YES
     for layer, key, negated, values in CONDITION.findall(conditions):
         if layer in ("tcp", "udp", "icmp", "ip6") and layer != packet["protocol"]:
             return NO
-        own = packet.get(key.replace("l4proto", "protocol"))
-        if own is None or values.startswith("@"):
+        actual = packet.get(key.replace("l4proto", "protocol"))
+        if actual is None or values.startswith("@"):
             result = MAYBE
             continue
         try:
-            fits = any(_fits(key, own, one) for one in re.findall(r'[^\s,{}"]+', values))
+            is_listed = any(
+                _is_matching_value(key, actual, value)
+                for value in re.findall(r'[^\s,{}"]+', values)
+            )
         except ValueError:
             return MAYBE
-        if fits == bool(negated):
+        if is_listed == bool(negated):
             return NO
     return result
 
 
-def _fits(key: str, own: str, value: str) -> bool:
+def _is_matching_value(key: str, actual: str, value: str) -> bool:
+    """Tell whether a packet's value is within a rule's network, port range or pattern."""
     if key.endswith("addr"):
-        return ip_address(own) in ip_network(value, strict=False)
+        return ip_address(actual) in ip_network(value, strict=False)
     if key.endswith("port"):
         low, _, high = value.partition("-")
-        return int(low) <= int(own) <= int(high or low)
-    return fnmatchcase(own, value)
+        return int(low) <= int(actual) <= int(high or low)
+    return fnmatchcase(actual, value)

@@ -1,4 +1,4 @@
-"""Options in a CIB that pacemaker stores but ignores, because they are misspelt or misplaced."""
+"""Find options in a CIB that pacemaker ignores, because they are misspelt or misplaced."""
 
 import re
 from dataclasses import dataclass
@@ -44,6 +44,7 @@ PLACES = {
     "`op_defaults` or an `op`": OPERATION,
     "the `params` of a fence device": DEVICE,
 }
+#: A section's tag in the CIB -> its name in crmsh, and the options that pacemaker reads there.
 SECTIONS = {
     "crm_config": ("`property`", CLUSTER),
     "rsc_defaults": ("`rsc_defaults`", RESOURCE),
@@ -89,10 +90,10 @@ def find_ignored(cib: Element) -> list[IgnoredOption]:
     effective = set()
     for pair in cib.iter("nvpair"):
         name, value = pair.get("name", ""), pair.get("value")
-        place, known = _place_of(pair)
-        if name in known:
+        place, valid_names = _find_place(pair)
+        if name in valid_names:
             effective.add((place, name, value))
-        elif place and (option := _explain(name, place, known)):
+        elif place and (option := _guess_meant_option(name, place, valid_names)):
             candidates.append((option, value))
     sections = [place for place, _ in SECTIONS.values()]
     ignored = []
@@ -103,34 +104,35 @@ def find_ignored(cib: Element) -> list[IgnoredOption]:
     return ignored
 
 
-def _place_of(pair: Element) -> tuple[str, list[str]]:
-    """Where an nvpair is, and the names that pacemaker reads there. Empty outside of our places."""
-    above = {element.tag for element in pair.iterancestors()}
+def _find_place(pair: Element) -> tuple[str, list[str]]:
+    """Return the name of an nvpair's place, and the options that pacemaker reads there."""
+    ancestor_tags = {element.tag for element in pair.iterancestors()}
     for section, place in SECTIONS.items():
-        if section in above:
+        if section in ancestor_tags:
             return place
     owner = next(pair.iterancestors("primitive", "template", "group", "clone"), None)
     if owner is None:
         return "", []
-    if "op" in above:
+    if "op" in ancestor_tags:
         return f"an `op` of {owner.get('id')}", OPERATION
-    if "meta_attributes" in above:
+    if "meta_attributes" in ancestor_tags:
         return f"the `meta` of {owner.get('id')}", RESOURCE
     is_device = owner.get("class") == "stonith" or "template" in owner.attrib
     return f"the `params` of {owner.get('id')}", DEVICE if is_device else []
 
 
-def _explain(name: str, place: str, known: list[str]) -> IgnoredOption | None:
-    everything = [option for options in PLACES.values() for option in options]
+def _guess_meant_option(name: str, place: str, valid_names: list[str]) -> IgnoredOption | None:
+    """Guess which option an unknown name stands for; return None if none is similar."""
+    candidates = [option for options in PLACES.values() for option in options]
     if place.startswith("the `params`"):  # an agent may have a `timeout` or a `notify` of its own
-        everything = [option for option in everything if "-" in option or option in known]
+        candidates = [option for option in candidates if "-" in option or option in valid_names]
     # Before pacemaker 2.0, `default-resource-stickiness` was a cluster option.
-    plain = name.lower().removeprefix("default-")
-    if re.search("stick.*nes", plain):  # `stickiness` alone is too short for a close match
-        plain = "resource-stickiness"
-    matches = get_close_matches(plain, everything, n=1, cutoff=0.82)
+    normalized = name.lower().removeprefix("default-")
+    if re.search("stick.*nes", normalized):  # `stickiness` alone is too short for a close match
+        normalized = "resource-stickiness"
+    matches = get_close_matches(normalized, candidates, n=1, cutoff=0.82)
     if not matches:
         return None
     meant = matches[0]
     right_place = next(where for where, options in PLACES.items() if meant in options)
-    return IgnoredOption(name, place, meant, "" if meant in known else right_place)
+    return IgnoredOption(name, place, meant, "" if meant in valid_names else right_place)

@@ -1,4 +1,4 @@
-"""What corosync and pacemaker write to a node's journal, as events on one clock.
+"""Read the events of corosync and pacemaker from the nodes' journals, for a drill's timeline.
 
 The texts come from the sources: corosync 3.1 (exec/totemsrp.c, exec/vsf_quorum.c), pacemaker 2.1
 and 3.0 (daemons/controld, daemons/fenced, daemons/schedulerd). Pacemaker's own test lab reads the
@@ -15,7 +15,7 @@ from typing import Annotated, Any
 from pydantic import BaseModel, Field, ValidationError
 
 from halab.cluster.clock import ClockStepped, refuse_step
-from halab.cluster.fencing import clock
+from halab.cluster.fencing import read_clock
 from halab.core.errors import HalabError, StudentError
 from halab.core.shell import Shell
 
@@ -82,13 +82,13 @@ class Event:
 
 
 def parse_journal(text: str, node: str, offset: float = 0.0) -> list[Event]:
-    """The events in the output of `journalctl --output=json`, at their times minus `offset` (s).
+    """Return the events in `journalctl --output=json`, with `offset` seconds subtracted.
 
     An event's time is the sender's where the journal has it, else that of its arrival. Raises
     StudentError for output of any other form.
     """
-    found = []
-    for line in _lines(text):
+    parsed = []
+    for line in _split_lines(text):
         try:
             entry = Entry.model_validate_json(line)
         except ValidationError:
@@ -102,19 +102,18 @@ def parse_journal(text: str, node: str, offset: float = 0.0) -> list[Event]:
             match = re.search(pattern, entry.message) if entry.program == program else None
             if match:
                 about = match[1] if match.groups() else ""
-                found.append(Event(at, node, kind, about or ""))
-    return found
+                parsed.append(Event(at, node, kind, about or ""))
+    return parsed
 
 
-def clock_step(text: str) -> float:
-    """By how much (s, never negative) the wall clock was set between the entries of a journal,
-    within one boot.
+def measure_clock_step(text: str) -> float:
+    """Return the largest step of the wall clock between entries of one boot, in seconds.
 
     Each entry has both clocks (systemd.journal-fields(7), "Address Fields"); one without them is
     passed over.
     """
     offsets: dict[str, list[float]] = {}
-    for line in _lines(text):
+    for line in _split_lines(text):
         try:
             entry = Entry.model_validate_json(line)
         except ValidationError:
@@ -122,49 +121,52 @@ def clock_step(text: str) -> float:
         if entry.boot is not None and entry.monotonic is not None:
             offset = (entry.arrived - entry.monotonic) / 1e6
             offsets.setdefault(entry.boot, []).append(offset)
-    return max((max(one) - min(one) for one in offsets.values()), default=0.0)
+    return max(
+        (max(boot_offsets) - min(boot_offsets) for boot_offsets in offsets.values()), default=0.0
+    )
 
 
-def _lines(text: str) -> list[str]:
-    """The lines that are not empty. str.splitlines would also split a message at U+2028."""
+def _split_lines(text: str) -> list[str]:
+    """Return the non-empty lines. str.splitlines would also split a message at U+2028."""
     lines = text.split("\n")
     return [line for line in lines if line]
 
 
-def ahead(node: Shell) -> float:
-    """How many seconds the node's clock (since 1970) is ahead of this process's monotonic clock.
+def measure_clock_offset(node: Shell) -> float:
+    """Return how many seconds the node's wall clock is ahead of our monotonic clock.
 
     Exact to half the time that the question takes, which is some ms. Containers share the machine's
     clock, virtual machines do not.
     """
-    answers = []
+    readings = []
     for _ in range(3):
         sent = time.monotonic()
-        answer = clock(node)
-        done = time.monotonic()
-        answers.append((done - sent, answer - (sent + done) / 2))
-    return min(answers)[1]
+        node_time = read_clock(node)
+        received = time.monotonic()
+        readings.append((received - sent, node_time - (sent + received) / 2))
+    return min(readings)[1]
 
 
-def events(nodes: Iterable[Shell], zero: float, since: float = 0.0) -> list[Event]:
-    """The events in the nodes' journals from `since` on, sorted, in seconds after `zero` (a
-    time.monotonic()).
+def read_events(nodes: Iterable[Shell], zero: float, since: float = 0.0) -> list[Event]:
+    """Return the events in the nodes' journals, sorted by time.
 
-    A node that does not answer adds nothing; one that was powered off may have lost its last
-    entries. Raises ClockStepped when a node's wall clock was set in between.
+    `zero` is a value of time.monotonic(). The events' times and `since` count seconds from it, and
+    events before `since` are left out. A node that does not answer adds nothing, and one that was
+    powered off may have lost its last entries. Raises ClockStepped if a node's wall clock was set
+    in between.
     """
-    chosen = " ".join(f"--identifier={name}" for name in PROGRAMS)
-    command = f"journalctl --output=json --quiet --no-pager {chosen} --since=@%s"
-    found: list[Event] = []
+    filters = " ".join(f"--identifier={name}" for name in PROGRAMS)
+    command = f"journalctl --output=json --quiet --no-pager {filters} --since=@%s"
+    all_events: list[Event] = []
     for node in nodes:
         try:
-            offset = ahead(node) + zero
+            offset = measure_clock_offset(node) + zero
             text = node.check_output(command, round(offset + since, 3))
-            refuse_step(node.name, clock_step(text))
+            refuse_step(node.name, measure_clock_step(text))
             parsed = parse_journal(text, node.name, offset)
         except ClockStepped:
             raise
         except HalabError:
             continue
-        found += [event for event in parsed if event.at >= since]
-    return sorted(found)
+        all_events += [event for event in parsed if event.at >= since]
+    return sorted(all_events)

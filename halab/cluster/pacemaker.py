@@ -1,4 +1,4 @@
-"""Facts about pacemaker on one node, from its XML interfaces: `crm_mon`, `crmadmin` and `cibadmin`.
+"""Query pacemaker on one node, through the XML of `crm_mon`, `crmadmin` and `cibadmin`.
 
     >>> status(lab.node("pacemaker01")).quorum
     True
@@ -68,22 +68,22 @@ class Status:
     #: For pictures: the id of each instance that is not active. A clone's id may repeat.
     inactive: tuple[str, ...] = field(default=(), repr=False, compare=False)
 
-    def label_of(self, resource: str, node: str) -> str:
-        """What a picture calls a resource on a node: with its role, if it has one."""
+    def format_label(self, resource: str, node: str) -> str:
+        """Return a resource's label in a picture, with its role on this node if it has one."""
         if resource not in self.promotable:
             return resource
         return f"{resource} ({'promoted' if (resource, node) in self.promoted else 'unpromoted'})"
 
-    def stopped_ones(self) -> dict[str, str]:
-        """Resource id -> what a picture says, if it or one of its instances is stopped."""
-        found = {}
+    def describe_stopped(self) -> dict[str, str]:
+        """Return resource id -> a picture's label, for each resource with stopped instances."""
+        labels = {}
         for name, nodes in sorted(self.resources.items()):
             count = self.inactive.count(name)
             if not nodes:
-                found[name] = "stopped"
+                labels[name] = "stopped"
             elif count:
-                found[name] = f"{count} of {count + len(nodes)} stopped"
-        return found
+                labels[name] = f"{count} of {count + len(nodes)} stopped"
+        return labels
 
     @property
     def ready(self) -> tuple[str, ...]:
@@ -108,15 +108,15 @@ def parse(text: str | bytes, root: str) -> Element:
     content = text.encode(errors="replace") if isinstance(text, str) else text
     parser = etree.XMLParser(resolve_entities=False, remove_comments=True, remove_pis=True)
     try:
-        found = etree.fromstring(content, parser)
+        element = etree.fromstring(content, parser)
     except etree.XMLSyntaxError as error:
         raise StudentError("an XML answer of pacemaker", error.msg) from None
-    if found.tag != root:
-        raise StudentError("an XML answer of pacemaker", f"a document <{found.tag}>")
-    return found
+    if element.tag != root:
+        raise StudentError("an XML answer of pacemaker", f"a document <{element.tag}>")
+    return element
 
 
-def result(text: str) -> Element:
+def parse_result(text: str) -> Element:
     """Parse what pacemaker's tools print with `--output-as=xml`.
 
     Raises StudentError when it is no such document, or when the tool reports an error in it.
@@ -128,25 +128,25 @@ def result(text: str) -> Element:
     return root
 
 
-def _values(root: Element, path: str) -> tuple[str, ...]:
-    """The texts that an XPath expression selects, each once, sorted."""
-    found: Any = root.xpath(path, smart_strings=False)
-    return tuple(sorted(set(found)))
+def _select_texts(root: Element, path: str) -> tuple[str, ...]:
+    """Return the distinct texts that an XPath expression selects, sorted."""
+    texts: Any = root.xpath(path, smart_strings=False)
+    return tuple(sorted(set(texts)))
 
 
-def _node_names(root: Element, which: str = "") -> tuple[str, ...]:
-    """The names of crm_mon's nodes, sorted. Two entries of one name stay two, and are seen."""
-    nodes: Any = root.xpath(f"./nodes/node{which}")
+def _list_node_names(root: Element, predicate: str = "") -> tuple[str, ...]:
+    """Return the sorted names of the nodes that match an XPath predicate, with duplicates."""
+    nodes: Any = root.xpath(f"./nodes/node{predicate}")
     return tuple(sorted(node.get("name", "") for node in nodes))
 
 
-def _pairs(element: Element, path: str) -> dict[str, str]:
-    """name -> value of the nvpairs at `path` below an element."""
-    found = {}
+def _get_pairs(element: Element, path: str) -> dict[str, str]:
+    """Return name -> value for the nvpairs at `path` below an element."""
+    values = {}
     for pair in element.iterfind(path):
         name = pair.get("name", "")
-        found[name] = pair.get("value", "")
-    return found
+        values[name] = pair.get("value", "")
+    return values
 
 
 # -- crm_mon and crmadmin --------------------------------------------------------------------------
@@ -157,66 +157,69 @@ def parse_status(text: str) -> Status:
 
     Raises StudentError when it is no such document or reports an error.
     """
-    root = result(text)
+    root = parse_result(text)
     dc = root.find("./summary/current_dc")
     failures = [
         f"{failure.get('op_key')} on {failure.get('node')}: {failure.get('exitstatus')}"
         for failure in root.iterfind("./failures/failure")
     ]
     if not failures:
-        failures = _fail_counts(root)
+        failures = _describe_fail_counts(root)
     unmanaged = "@managed='false' or @maintenance='true' or @blocked='true'"
     removed = "@removed='true' or @orphaned='true'"  # pacemaker 3.0.2 deprecates the second name
     return Status(
         dc=dc.get("name") if dc is not None else None,
         quorum=dc is not None and dc.get("with_quorum") == "true",
-        online=_node_names(root, "[@online='true' and not(@pending='true')]"),
-        standby=_node_names(root, "[@standby='true']"),
-        maintenance=_node_names(root, "[@maintenance='true']"),
-        resources=_active(root),
-        unmanaged=_values(root, f".//resource[{unmanaged}]/@id"),
-        orphans=_values(root, f".//resource[({removed}) and @active='true']/@id"),
+        online=_list_node_names(root, "[@online='true' and not(@pending='true')]"),
+        standby=_list_node_names(root, "[@standby='true']"),
+        maintenance=_list_node_names(root, "[@maintenance='true']"),
+        resources=_find_active_nodes(root),
+        unmanaged=_select_texts(root, f".//resource[{unmanaged}]/@id"),
+        orphans=_select_texts(root, f".//resource[({removed}) and @active='true']/@id"),
         failures=tuple(failures),
-        devices=_values(root, ".//resource[starts-with(@resource_agent, 'stonith:')]/@id"),
-        known=_node_names(root),
-        unclean=_node_names(root, "[@unclean='true']"),
-        promoted=_promoted(root),
-        promotable=_values(root, ".//clone[@multi_state='true']//resource/@id"),
-        inactive=tuple(one.get("id", "") for one in root.iterfind(".//resource[@active='false']")),
+        devices=_select_texts(root, ".//resource[starts-with(@resource_agent, 'stonith:')]/@id"),
+        known=_list_node_names(root),
+        unclean=_list_node_names(root, "[@unclean='true']"),
+        promoted=_list_promoted(root),
+        promotable=_select_texts(root, ".//clone[@multi_state='true']//resource/@id"),
+        inactive=tuple(
+            resource.get("id", "") for resource in root.iterfind(".//resource[@active='false']")
+        ),
     )
 
 
-def _promoted(root: Element) -> tuple[tuple[str, str], ...]:
-    found = []
+def _list_promoted(root: Element) -> tuple[tuple[str, str], ...]:
+    """Return (resource id, node) for each promoted instance, sorted."""
+    instances = []
     for resource in root.iterfind(".//resource[@role='Promoted']"):
         for node in resource.iterfind("node"):
-            found.append((resource.get("id", ""), node.get("name", "")))
-    return tuple(sorted(found))
+            instances.append((resource.get("id", ""), node.get("name", "")))
+    return tuple(sorted(instances))
 
 
-def _fail_counts(root: Element) -> list[str]:
-    """The fail counts that are still there. They count without a failure in the history, too."""
-    found = []
+def _describe_fail_counts(root: Element) -> list[str]:
+    """Describe each fail count. One can remain after its failure has left the history."""
+    descriptions = []
     for node in root.iterfind("./node_history/node"):
         for resource in node.iterfind("resource_history[@fail-count]"):
             count = resource.get("fail-count")
-            found.append(f"{resource.get('id')} on {node.get('name')}: fail count {count}")
-    return found
+            descriptions.append(f"{resource.get('id')} on {node.get('name')}: fail count {count}")
+    return descriptions
 
 
-def _active(root: Element) -> dict[str, tuple[str, ...]]:
-    """resource id -> names of the nodes where it is active.
+def _find_active_nodes(root: Element) -> dict[str, tuple[str, ...]]:
+    """Return resource id -> the names of the nodes where it is active.
 
     The instances of an anonymous clone share one id. Those of a unique clone are `ID:0`, `ID:1`, …
     """
-    found: dict[str, tuple[str, ...]] = {}
+    active_nodes: dict[str, tuple[str, ...]] = {}
     for resource in root.iterfind(".//resource"):
         name = resource.get("id", "")
-        found.setdefault(name, ())
+        active_nodes.setdefault(name, ())
         if resource.get("active") == "true":
             nodes = [node.get("name", "") for node in resource.iterfind("node")]
-            found[name] += tuple(node for node in nodes if node not in found[name])
-    return found
+            active_nodes[name] += tuple(node for node in nodes if node not in active_nodes[name])
+    return active_nodes
 
 
 def ask(node: Shell, command: str) -> Result:
@@ -229,7 +232,7 @@ def ask(node: Shell, command: str) -> Result:
 
 
 def status(node: Shell) -> Status:
-    """The cluster as this node sees it.
+    """Return the cluster's status as this node sees it.
 
     Raises StudentError when pacemaker does not answer there.
     """
@@ -238,50 +241,50 @@ def status(node: Shell) -> Status:
     try:
         return parse_status(answer.stdout)
     except StudentError as error:
-        seen = answer.stderr.strip() or error.seen
-        raise Unobserved(f"pacemaker runs on {node.name}", seen, SERVICE) from None
+        reason = answer.stderr.strip() or error.seen
+        raise Unobserved(f"pacemaker runs on {node.name}", reason, SERVICE) from None
 
 
-def controller(node: Shell, seen: Status | None = None) -> str:
-    """The state of the DC's controller as this node sees it: S_IDLE, S_TRANSITION_ENGINE and so on
-    (crmadmin(8)); empty without a DC.
+def read_controller_state(node: Shell, known_status: Status | None = None) -> str:
+    """Return the state of the DC's controller, such as S_IDLE (crmadmin(8)); "" without a DC.
 
-    `seen` is a status that this node has just reported, and names the DC. Without it the node is
-    asked again.
+    A caller that has just read this node's status can pass it as `known_status`, which saves a
+    query.
     """
-    if seen is None:
-        seen = status(node)
-    state = _controller_of(node, seen.dc or "")
+    if known_status is None:
+        known_status = status(node)
+    state = _read_controller_of(node, known_status.dc or "")
     # After a partition, the old DC may write its id into the CIB later than the new one does.
-    if state == "S_NOT_DC" and (dc := _elected(node)):
-        return _controller_of(node, dc)
+    if state == "S_NOT_DC" and (dc := _find_elected_dc(node)):
+        return _read_controller_of(node, dc)
     return state
 
 
-def _controller_of(node: Shell, name: str) -> str:
+def _read_controller_of(node: Shell, name: str) -> str:
+    """Ask `node` for the state of the controller on the node called `name`."""
     answer = node.run("crmadmin --output-as=xml --status %s", name, timeout=20)
-    found = result(answer.stdout).find("crmd")
-    return "" if found is None else found.get("state", "")
+    crmd = parse_result(answer.stdout).find("crmd")
+    return "" if crmd is None else crmd.get("state", "")
 
 
-def _elected(node: Shell) -> str:
-    """The DC that the controllers know; empty during an election, when nobody answers."""
+def _find_elected_dc(node: Shell) -> str:
+    """Return the DC that the controllers know; "" during an election, when nobody answers."""
     with suppress(StudentError):
         answer = node.run("timeout 5 crmadmin --output-as=xml --dc_lookup", timeout=20)
-        return "".join(_values(result(answer.stdout), "dc/@node_name"))
+        return "".join(_select_texts(parse_result(answer.stdout), "dc/@node_name"))
     return ""
 
 
 def idle(node: Shell) -> bool:
-    """Has the DC nothing left to do?"""
-    return controller(node) == "S_IDLE"
+    """Tell whether the DC has nothing left to do."""
+    return read_controller_state(node) == "S_IDLE"
 
 
 # -- the CIB ---------------------------------------------------------------------------------------
 
 
 def cib(node: Shell) -> Element:
-    """The cluster's configuration and state: the `cib` element of `cibadmin --query`."""
+    """Return the cluster's configuration and state: the `cib` element of `cibadmin --query`."""
     answer = ask(node, "cibadmin --query")
     try:
         return parse(answer.stdout, "cib")
@@ -290,8 +293,8 @@ def cib(node: Shell) -> Element:
         raise Unobserved(f"the CIB can be read on {node.name}", reason, SERVICE) from None
 
 
-def digest(node: Shell, *, saved: bool = False) -> str:
-    """A short digest of the configuration as this node has it, or as it has `saved` it on its disk.
+def read_digest(node: Shell, *, saved: bool = False) -> str:
+    """Return a short digest of this node's configuration, or with `saved` of that on its disk.
 
     Raises StudentError when it cannot be read.
     """
@@ -305,38 +308,32 @@ def digest(node: Shell, *, saved: bool = False) -> str:
     return answer.stdout[:12]
 
 
-def nvpairs(cib: Element, section: str) -> dict[str, str]:
-    """name -> value of the nvpairs in a section of the configuration: crm_config, rsc_defaults,
-    op_defaults.
-    """
-    return _pairs(cib, f"./configuration/{section}//nvpair")
+def get_nvpairs(cib: Element, section: str) -> dict[str, str]:
+    """Return name -> value for a section: `crm_config`, `rsc_defaults` or `op_defaults`."""
+    return _get_pairs(cib, f"./configuration/{section}//nvpair")
 
 
-def constraints(cib: Element) -> list[dict[str, str]]:
-    """Each constraint as its attributes and `type`: rsc_location, rsc_colocation, rsc_order and so
-    on.
-    """
-    found = []
+def list_constraints(cib: Element) -> list[dict[str, str]]:
+    """Return each constraint's attributes, with its tag (such as `rsc_order`) as `type`."""
+    all_attributes = []
     for constraint in cib.iterfind("./configuration/constraints/*"):
-        described = {"type": constraint.tag}
+        attributes = {"type": constraint.tag}
         for key, value in constraint.items():
-            described[str(key)] = str(value)
-        found.append(described)
-    return found
+            attributes[str(key)] = str(value)
+        all_attributes.append(attributes)
+    return all_attributes
 
 
 # -- values ----------------------------------------------------------------------------------------
 
 
-def truth(text: str) -> bool:
-    """A truth value of the CIB: true, yes, on, y and 1 are true in any case (Pacemaker Explained,
-    "Boolean").
-    """
+def parse_boolean(text: str) -> bool:
+    """Parse a boolean of the CIB, in upper or lower case (Pacemaker Explained, "Boolean")."""
     return text.lower() in ("true", "yes", "on", "y", "1")
 
 
 def parse_score(text: str | None) -> float:
-    """A score of the CIB. From a million on, it is infinite (Pacemaker Explained, "Score")."""
+    """Parse a score. From a million on, it is infinite (Pacemaker Explained, "Score")."""
     try:
         value = float(text or 0)
     except ValueError:
@@ -360,15 +357,14 @@ UNITS = {
 }
 #: More digits do not fit into the 64-bit integers that pacemaker computes with.
 NUMBER = "([0-9]{1,18})"
+#: A duration such as `240s` or `1.5 min`. Its groups are the whole number and the unit.
 TIME = re.compile(rf"\+?{NUMBER}(?:\.[0-9]*)?\s*([a-z]*)")
-#: The same in the form of ISO 8601, as far as a cluster has use for it: PT4M, P1DT12H.
+#: A duration in ISO 8601, with days at most: PT4M, P1DT12H.
 ISO = re.compile(rf"P(?:{NUMBER}D)?(?:T(?:{NUMBER}H)?(?:{NUMBER}M)?(?:{NUMBER}S)?)?")
 
 
-def milliseconds(text: str) -> int:
-    """A time of the CIB in ms (`240s`, `4min`, `240`, `PT4M`); 0 for anything that is no
-    such time.
-    """
+def parse_duration(text: str) -> int:
+    """Convert a CIB duration (`240s`, `4min`, `240`, `PT4M`) to ms; 0 if it is invalid."""
     iso = ISO.fullmatch(text.strip())
     if iso:
         days, hours, minutes, seconds = (int(part or 0) for part in iso.groups())

@@ -8,8 +8,8 @@ from halab.cluster.pacemaker import Element, Status
 KINDS = ("primitive", "group", "clone")
 
 
-def primitive_of(instance: str) -> str:
-    """The id in the configuration for an id that a daemon reports.
+def strip_instance_number(instance: str) -> str:
+    """Return the id in the configuration for an id that a daemon reports.
 
     Pacemaker numbers the instances of a clone, and no id in a CIB has a colon.
 
@@ -20,31 +20,31 @@ def primitive_of(instance: str) -> str:
 
 
 def find(cib: Element, name: str) -> Element | None:
-    """The primitive, group or clone with this id."""
-    return next((one for one in cib.iter(*KINDS) if one.get("id") == name), None)
+    """Return the primitive, group or clone with this id, or None."""
+    return next((resource for resource in cib.iter(*KINDS) if resource.get("id") == name), None)
 
 
-def primitives(cib: Element, name: str) -> list[Element]:
-    """The primitives in a resource, in the order of their starts. A primitive has only itself."""
+def list_primitives(cib: Element, name: str) -> list[Element]:
+    """Return the primitives in a resource, in start order. A primitive contains itself."""
     resource = find(cib, name)
     return [] if resource is None else list(resource.iter("primitive"))
 
 
-def members(cib: Element, name: str) -> list[str]:
-    """The ids of `primitives`."""
-    return [one.get("id", "") for one in primitives(cib, name)]
+def list_member_ids(cib: Element, name: str) -> list[str]:
+    """Return the ids of the primitives in a resource, in start order."""
+    return [primitive.get("id", "") for primitive in list_primitives(cib, name)]
 
 
-def around(cib: Element, name: str) -> list[Element]:
-    """The group and the clone that contain a resource, from the inside out."""
+def list_parents(cib: Element, name: str) -> list[Element]:
+    """Return the group and the clone that contain a resource, from the inside out."""
     resource = find(cib, name)
     return [] if resource is None else list(resource.iterancestors(*KINDS))
 
 
-def places(status: Status, name: str) -> list[str]:
-    """The nodes on which any instance of a primitive is active, sorted."""
-    found: set[str] = set()
+def list_active_nodes(status: Status, name: str) -> list[str]:
+    """Return the nodes on which any instance of a primitive is active, sorted."""
+    active_nodes: set[str] = set()
     for instance, nodes in status.resources.items():
-        if primitive_of(instance) == name:
-            found.update(nodes)
-    return sorted(found)
+        if strip_instance_number(instance) == name:
+            active_nodes.update(nodes)
+    return sorted(active_nodes)

@@ -1,4 +1,4 @@
-"""What the cluster would do if something changed, as pacemaker's own scheduler computes it.
+"""Ask pacemaker's own scheduler what the cluster would do if something changed.
 
 `crm_simulate` (crm_simulate(8)) computes the transition that would follow from a CIB, as the DC
 does, and writes it as a graph: operations on nodes, and what each of them waits for. Nothing is
@@ -27,7 +27,7 @@ from halab.core.shell import Shell
 #: Where crm_simulate runs instead of the node that a caller names. The checker sets it.
 trusted: Shell | None = None
 #: Prints the file that crm_simulate saves. Version 2.1.5 does not end if that is /dev/stdout.
-SAVING = (
+SAVING_COMMAND = (
     "file=$(mktemp) && trap 'cat $file; rm $file' EXIT && "
     "crm_simulate --xml-pipe --output-to /dev/null"
 )
@@ -46,7 +46,9 @@ class Operation(NamedTuple):
 
 @dataclass(frozen=True)
 class Transition:
-    """Operations, and pairs of them in which the second waits for the first, directly or through
+    """The starts and stops that pacemaker would run, and their order.
+
+    `waits` has a pair (first, second) if the second waits for the first, directly or through
     others.
     """
 
@@ -57,18 +59,17 @@ class Transition:
         operations = [str(operation) for operation in sorted(self.operations)]
         return ", ".join(operations) or "nothing"
 
-    def in_order(self, *steps: tuple[str, str]) -> bool:
-        """Is each of these (resource, task) done, and made to wait for the one before it?"""
+    def is_in_order(self, *steps: tuple[str, str]) -> bool:
+        """Tell whether each of these (resource, task) runs, and waits for the one before it."""
         ordered = set()
         for first, second in self.waits:
             ordered.add(((first.resource, first.task), (second.resource, second.task)))
         return ordered.issuperset(pairwise(steps))
 
     def after(self, before: dict[str, str | None]) -> dict[str, str | None]:
-        """Where each resource runs after this transition: resource -> node, or None when it does
-        not run.
+        """Return resource -> node after this transition; None for a stopped resource.
 
-        `before` says the same of the time before it.
+        `before` maps the resources to their nodes before the transition.
         """
         places = dict(before)
         for operation in self.operations:
@@ -81,34 +82,36 @@ class Transition:
 
 
 def read_graph(graph: Element) -> Transition:
-    """The operations in a transition graph (see `graph`), and their order."""
+    """Return the operations in a transition graph, and their order."""
     operations: dict[str, Operation] = {}
     successors: dict[str, set[str]] = defaultdict(set)
     for synapse in graph.iterfind("synapse"):
         triggers = synapse.findall("./inputs/trigger/*")
         for action in synapse.iterfind("./action_set/*"):
-            number = action.get("id", "")
+            action_id = action.get("id", "")
             for trigger in triggers:
                 earlier = trigger.get("id", "")
-                successors[earlier].add(number)
-            operation = _operation(action)
+                successors[earlier].add(action_id)
+            operation = _parse_operation(action)
             if operation:
-                operations[number] = operation
+                operations[action_id] = operation
 
     waits = set()
-    for number, operation in operations.items():
-        for later in reachable(successors, number):
+    for action_id, operation in operations.items():
+        for later in find_reachable(successors, action_id):
             if later in operations:
                 waits.add((operation, operations[later]))
 
     # An operation that waits for itself is never done.
-    done = {operation for operation in operations.values() if (operation, operation) not in waits}
-    waits = {pair for pair in waits if done.issuperset(pair)}
-    return Transition(frozenset(done), frozenset(waits))
+    feasible = {
+        operation for operation in operations.values() if (operation, operation) not in waits
+    }
+    waits = {pair for pair in waits if feasible.issuperset(pair)}
+    return Transition(frozenset(feasible), frozenset(waits))
 
 
-def _operation(action: Element) -> Operation | None:
-    """The start or stop of a resource.
+def _parse_operation(action: Element) -> Operation | None:
+    """Return the start or stop of a resource that this action stands for.
 
     Other actions (monitors, cluster events, pseudo actions) give None: they only carry the order.
     """
@@ -122,65 +125,65 @@ def _operation(action: Element) -> Operation | None:
     return Operation(resource.get("id", ""), task, node)
 
 
-def reachable(successors: dict[str, set[str]], start: str) -> set[str]:
-    """Everything that follows `start` in a graph, over any number of steps."""
-    found: set[str] = set()
-    following = list(successors.get(start, ()))
-    while following:
-        number = following.pop()
-        if number not in found:
-            found.add(number)
-            following += successors.get(number, ())
-    return found
+def find_reachable(successors: dict[str, set[str]], start: str) -> set[str]:
+    """Return everything that follows `start` in a graph, over any number of steps."""
+    reached: set[str] = set()
+    pending = list(successors.get(start, ()))
+    while pending:
+        action_id = pending.pop()
+        if action_id not in reached:
+            reached.add(action_id)
+            pending += successors.get(action_id, ())
+    return reached
 
 
 def simulate(node: Shell, cib: Element, *options: str) -> Transition:
-    """What pacemaker would do with this CIB. `options` are those of crm_simulate(8).
+    """Return what pacemaker would do with this CIB. `options` are those of crm_simulate(8).
 
     Raises as `graph` does.
     """
-    return read_graph(graph(node, cib, *options))
+    return read_graph(compute_graph(node, cib, *options))
 
 
-def graph(node: Shell, cib: Element, *options: str) -> Element:
-    """The transition graph that crm_simulate(8) computes from this CIB.
+def compute_graph(node: Shell, cib: Element, *options: str) -> Element:
+    """Return the transition graph that crm_simulate(8) computes from this CIB.
 
     Raises StudentError when pacemaker refuses the CIB, LabError when crm_simulate does not run.
     """
-    command = f"{SAVING} --run --save-graph $file"
-    return pacemaker.parse(_computed(node, cib, command, *options), "transition_graph")
+    command = f"{SAVING_COMMAND} --run --save-graph $file"
+    return pacemaker.parse(_run_crm_simulate(node, cib, command, *options), "transition_graph")
 
 
-def carried_out(node: Shell, cib: Element, *options: str) -> Element:
-    """A copy of the CIB as it would be after the transition, if every operation succeeded.
+def apply_transition(node: Shell, cib: Element, *options: str) -> Element:
+    """Return the CIB as it would be after the transition, if every operation succeeded.
 
     Raises as `graph` does.
     """
-    command = f"{SAVING} --simulate --save-output $file"
-    return pacemaker.parse(_computed(node, cib, command, *options), "cib")
+    command = f"{SAVING_COMMAND} --simulate --save-output $file"
+    return pacemaker.parse(_run_crm_simulate(node, cib, command, *options), "cib")
 
 
-def scores(node: Shell, cib: Element, names: Collection[str]) -> list[tuple[str, str]]:
-    """(node, score) for these resources and groups, in the order in which pacemaker computes them.
+def compute_scores(node: Shell, cib: Element, names: Collection[str]) -> list[tuple[str, str]]:
+    """Return (node, score) for these resources and groups, in pacemaker's own order.
 
     Raises as `graph` does.
     """
     command = "crm_simulate --xml-pipe --show-scores --output-as=xml"
-    answer = pacemaker.result(_computed(node, cib, command))
-    found = []
+    answer = pacemaker.parse_result(_run_crm_simulate(node, cib, command))
+    node_scores = []
     for score in answer.iterfind("./allocations/node_weight"):
         if score.get("id") in names:
-            found.append((score.get("node", ""), score.get("score", "")))
-    return found
+            node_scores.append((score.get("node", ""), score.get("score", "")))
+    return node_scores
 
 
-def _computed(node: Shell, cib: Element, command: str, *options: str) -> str:
-    """What a command prints that ends with a call of crm_simulate, with more of its options."""
+def _run_crm_simulate(node: Shell, cib: Element, command: str, *options: str) -> str:
+    """Run a command line that ends with crm_simulate on this CIB, and return its output."""
     command += " %s" * len(options)
     shell = trusted or node
     answer = shell.run(command, *options, timeout=20, input=etree.tostring(cib))
     reason = answer.stderr.strip()[-300:]
-    if answer.status > 125:  # not found, not executable, killed (sh(1)); its own refusals are below
+    if answer.status > 125:  # the shell's statuses for not found, not executable, or killed
         raise LabError(f"crm_simulate runs on {shell.name}", reason, "halab status")
     if not answer.ok:
         fix = "crm_verify --live-check -V"
@@ -188,33 +191,31 @@ def _computed(node: Shell, cib: Element, command: str, *options: str) -> str:
     return answer.stdout
 
 
-# -- a CIB that is a little different --------------------------------------------------------------
+# -- changed copies of a CIB, to ask "what if" -----------------------------------------------------
 
 #: An agent that every node has (ocf_pacemaker_Dummy(7)).
 DUMMY = {"class": "ocf", "provider": "pacemaker", "type": "Dummy"}
 
 
-def unplaced(cib: Element) -> Element:
-    """A copy of the CIB in which every resource may run on every node: the constraints that
-    remain say only what belongs together.
-    """
+def copy_without_locations(cib: Element) -> Element:
+    """Return a copy of the CIB without location constraints, so anything may run anywhere."""
     changed = copy.deepcopy(cib)
-    constraints = _section(changed, "constraints")
+    constraints = _ensure_section(changed, "constraints")
     for location in constraints.findall("rsc_location"):
         constraints.remove(location)
     set_option(changed, "symmetric-cluster", "true")  # or nothing would run without a location
     return changed
 
 
-def unconstrained(cib: Element) -> Element:
-    """As `unplaced`, but without any constraint."""
-    changed = unplaced(cib)
-    del _section(changed, "constraints")[:]
+def copy_without_constraints(cib: Element) -> Element:
+    """Return a copy of the CIB without any constraints, so anything may run anywhere."""
+    changed = copy_without_locations(cib)
+    del _ensure_section(changed, "constraints")[:]
     return changed
 
 
 def only_on(cib: Element, resource: str, name: str) -> Element:
-    """A copy of the CIB with that resource banned from every other node."""
+    """Return a copy of the CIB in which a resource is banned from all nodes but `name`."""
     changed = copy.deepcopy(cib)
     for node in changed.findall("./configuration/nodes/node"):
         other = node.get("uname", "")
@@ -223,56 +224,57 @@ def only_on(cib: Element, resource: str, name: str) -> Element:
     return changed
 
 
-def liked(cib: Element, resource: str, name: str, score: int) -> Element:
-    """A copy of the CIB in which that resource prefers a node with that score."""
+def copy_with_preference(cib: Element, resource: str, name: str, score: int) -> Element:
+    """Return a copy of the CIB in which a resource prefers the node `name` with this score."""
     changed = copy.deepcopy(cib)
     _add_location(changed, f"what-if-{resource}-likes", resource, name, str(score))
     return changed
 
 
-def stopped(cib: Element, resource: str) -> Element:
-    """A copy of the CIB in which that resource shall be stopped."""
+def copy_with_stopped(cib: Element, resource: str) -> Element:
+    """Return a copy of the CIB in which a resource has the target role Stopped."""
     changed = copy.deepcopy(cib)
-    for primitive in resource_tree.primitives(changed, resource):
+    for primitive in resource_tree.list_primitives(changed, resource):
         set_meta(primitive, {"target-role": "Stopped"})
     return changed
 
 
-def managed(cib: Element) -> Element:
-    """A copy of the CIB in which no resource is unmanaged or in maintenance by its own settings."""
+def copy_with_all_managed(cib: Element) -> Element:
+    """Return a copy of the CIB in which no resource is set to unmanaged or to maintenance."""
     changed = copy.deepcopy(cib)
     for resource in changed.iter(*resource_tree.KINDS):
         set_meta(resource, {"is-managed": "true", "maintenance": "false"})
     return changed
 
 
-def shutting_down(cib: Element, name: str) -> Element:
-    """A copy of the CIB in which that node has asked to be shut down."""
+def copy_with_shutdown(cib: Element, name: str) -> Element:
+    """Return a copy of the CIB in which the node `name` has asked to be shut down."""
     changed = copy.deepcopy(cib)
     for state in changed.findall("./status/node_state"):
         if state.get("uname") == name:
             attributes = state.find("transient_attributes")
             if attributes is None:
                 attributes = etree.SubElement(state, "transient_attributes", id=state.get("id", ""))
-            asked = etree.SubElement(attributes, "instance_attributes", id="what-if-shutdown")
+            request = etree.SubElement(attributes, "instance_attributes", id="what-if-shutdown")
             since = str(int(time.time()))
-            etree.SubElement(asked, "nvpair", id="what-if-since", name="shutdown", value=since)
+            etree.SubElement(request, "nvpair", id="what-if-since", name="shutdown", value=since)
     return changed
 
 
-def never_started(cib: Element, resource: str) -> Element:
-    """A copy of the CIB without the history of a resource, so that it runs nowhere yet."""
+def copy_without_history(cib: Element, resource: str) -> Element:
+    """Return a copy of the CIB without a resource's history, so that it runs nowhere yet."""
     changed = copy.deepcopy(cib)
-    names = resource_tree.members(cib, resource) or [resource]
+    names = resource_tree.list_member_ids(cib, resource) or [resource]
     for history in changed.findall("./status//lrm_resource"):
-        if resource_tree.primitive_of(history.get("id", "")) in names:
+        if resource_tree.strip_instance_number(history.get("id", "")) in names:
             remove(history)
     return changed
 
 
 def all_restarted(cib: Element) -> Element:
-    """A copy of the CIB as it is after a restart of all nodes: without any history of resources,
-    transient attributes of nodes, or tickets.
+    """Return a copy of the CIB as it would be after a restart of all nodes.
+
+    It has no history of resources, no transient attributes of nodes, and no tickets.
     """
     changed = copy.deepcopy(cib)
     for name in ("lrm_resource", "transient_attributes", "tickets"):
@@ -281,8 +283,8 @@ def all_restarted(cib: Element) -> Element:
     return changed
 
 
-def without_failures(cib: Element) -> Element:
-    """A copy of the CIB without the last failures in its history.
+def copy_without_failures(cib: Element) -> Element:
+    """Return a copy of the CIB without the last failures in its history.
 
     A clean-up leaves a successful probe there, whose digest an injected failure takes over. The
     scheduler would then believe that the parameters have changed since, and clear the fail count.
@@ -295,22 +297,22 @@ def without_failures(cib: Element) -> Element:
     return changed
 
 
-def without_quorum(cib: Element) -> Element:
-    """A copy of the CIB as a partition without quorum has it."""
+def copy_without_quorum(cib: Element) -> Element:
+    """Return a copy of the CIB as a partition without quorum has it."""
     changed = copy.deepcopy(cib)
     changed.set("have-quorum", "0")
     return changed
 
 
 #: Option -> its name from pacemaker 3.0.2 on, which overrides the older name.
-_NEWER = {"stonith-enabled": "fencing-enabled"}
+_NEWER_NAMES = {"stonith-enabled": "fencing-enabled"}
 
 
 def set_option(cib: Element, name: str, value: str) -> None:
     """Set a cluster option in this CIB, whatever other sets say of it."""
-    config = _section(cib, "crm_config")
+    config = _ensure_section(cib, "crm_config")
     for pair in config.findall(".//nvpair"):
-        if pair.get("name") in (name, _NEWER.get(name, name)):
+        if pair.get("name") in (name, _NEWER_NAMES.get(name, name)):
             remove(pair)
     for earlier in config.findall(f"*[@id='what-if-{name}']"):
         remove(earlier)
@@ -333,7 +335,7 @@ def set_meta(parent: Element, values: dict[str, str]) -> None:
 
 def add_dummy(cib: Element, name: str) -> Element:
     """Add a resource to this CIB that every node could run."""
-    return etree.SubElement(_section(cib, "resources"), "primitive", {"id": name, **DUMMY})
+    return etree.SubElement(_ensure_section(cib, "resources"), "primitive", {"id": name, **DUMMY})
 
 
 def remove(element: Element) -> None:
@@ -343,8 +345,8 @@ def remove(element: Element) -> None:
         parent.remove(element)
 
 
-def _section(cib: Element, name: str) -> Element:
-    """A section of the CIB's configuration, made when it is missing."""
+def _ensure_section(cib: Element, name: str) -> Element:
+    """Return a section of the CIB's configuration, and make it if it is missing."""
     configuration = cib.find("configuration")
     if configuration is None:
         configuration = etree.SubElement(cib, "configuration")
@@ -355,10 +357,10 @@ def _section(cib: Element, name: str) -> Element:
 
 
 def _add_location(cib: Element, id: str, resource: str, node: str, score: str) -> None:
-    for outer in resource_tree.around(cib, resource):
+    for outer in resource_tree.list_parents(cib, resource):
         if outer.tag == "clone":  # a constraint must name the clone, not what is in it
             resource = outer.get("id", "")
-    location = etree.SubElement(_section(cib, "constraints"), "rsc_location")
+    location = etree.SubElement(_ensure_section(cib, "constraints"), "rsc_location")
     location.set("id", id)
     location.set("rsc", resource)
     location.set("node", node)

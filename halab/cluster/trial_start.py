@@ -1,4 +1,4 @@
-"""Whether a unit of systemd would start at the next boot: start a copy of it now.
+"""Test whether a systemd unit would start at the next boot, by starting a copy of it now.
 
 The copy has a network and folders of its own, so the unit itself goes on undisturbed.
 """
@@ -14,6 +14,7 @@ SCRIPT = Path(__file__).with_name("trial_start.sh").read_bytes()
 HARMLESS = re.compile(r"(.* )?(notice|info|warning|debug|trace) +\[\w+ *\] .*|Start(ing|ed) .*|")
 #: What precedes the message itself in a line of corosync.
 PREFIX = re.compile(r".*\[\w+ *\] +")
+#: The name of the copy's unit, which would mean nothing to a student.
 COPY = re.compile(r"halab-trial-\d+\.service(: )?")
 
 
@@ -38,12 +39,14 @@ def prepare(node: Shell, unit: str) -> dict[str, str]:
 def _start(node: Shell, unit: str, command: str) -> str:
     result = node.run("sh -s %s %s", unit, command, input=SCRIPT, timeout=90)
     if not result.ok:
-        raise StudentError(f"{unit} starts", cause(result.stderr), f"journalctl -u {unit}")
+        raise StudentError(
+            f"{unit} starts", find_first_error(result.stderr), f"journalctl -u {unit}"
+        )
     return result.stdout
 
 
-def cause(messages: str) -> str:
-    """The first error in the messages of a program and of systemd about it."""
+def find_first_error(messages: str) -> str:
+    """Return the first error among the messages of a program and of systemd."""
     for line in messages.splitlines():
         if not HARMLESS.fullmatch(line.strip()):
             return COPY.sub("", PREFIX.sub("", line, count=1)).strip()

@@ -25,9 +25,9 @@ class ErrorData(BaseModel):
 
     @classmethod
     def from_error(cls, error: HalabError) -> ErrorData:
-        """Describe an error."""
+        """Convert an error to data."""
         # The reader knows only the classes of `halab.core.errors`, so store the nearest of them.
-        kinds = [one.__name__ for one in type(error).__mro__ if one.__name__ in ERROR_CLASSES]
+        kinds = [base.__name__ for base in type(error).__mro__ if base.__name__ in ERROR_CLASSES]
         return cls(kind=kinds[0], expected=error.expected, seen=error.seen_in_words, fix=error.fix)
 
     @property

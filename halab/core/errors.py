@@ -161,7 +161,7 @@ def convert_os_error(error: OSError) -> LabError:
 def add_closest_match(name: str, known_names: Iterable[str]) -> str:
     """Return an unknown name, followed by the most similar known name if there is one.
 
-    >>> with_closest("tokn", ["token", "hold"])
+    >>> add_closest_match("tokn", ["token", "hold"])
     'tokn (did you mean token?)'
     """
     matches = get_close_matches(name, list(known_names), n=1, cutoff=0.75)
@@ -173,7 +173,7 @@ def make_unknown_name_error(
 ) -> UsageError:
     """Return the error for an unknown name, with a close match and a way to list the names.
 
-    >>> print(unknown("fault", "flod", ["flood", "move"], "halab drill"))
+    >>> print(make_unknown_name_error("fault", "flod", ["flood", "move"], "halab drill"))
     unknown fault "flod"; did you mean "flood"?
       fix: run `halab drill` for the list
 

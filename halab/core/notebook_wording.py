@@ -30,7 +30,7 @@ ORDINARY_WORD = re.compile(r"(?!(halab|crm|pcs|corosync|pacemaker|libvirt|apt|su
 def reword(text: str) -> str:
     """Reword a message's labels and commands for a notebook.
 
-    >>> in_notebook("`halab reset 04` replaces it, and `halab restore` brings it back")
+    >>> reword("`halab reset 04` replaces it, and `halab restore` brings it back")
     '`halab.reset("04")` replaces it, and `halab restore` in a terminal brings it back'
     """
     for pattern, replacement in LABELS.items():

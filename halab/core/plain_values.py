@@ -53,7 +53,8 @@ def in_words(value: object) -> str:
 def merge_equal_rows(rows: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     """Merge the rows (name, text) of nodes whose texts are equal, apart from their own names.
 
-    >>> merge_equal_rows([("node01", "node01 is off"), ("node02", "node02 is off"), ("node03", "on")])
+    >>> rows = [("node01", "node01 is off"), ("node02", "node02 is off"), ("node03", "on")]
+    >>> merge_equal_rows(rows)
     [('node01 and node02', 'the node is off'), ('node03', 'on')]
     """
     rows = list(dict.fromkeys(rows))

@@ -18,7 +18,7 @@ _PIDFD_OPEN = 434
 
 @dataclass(frozen=True)
 class Process:
-    """A process's pid, its start in clock ticks since boot (proc_pid_stat(5)), and the boot's id."""
+    """A pid, the process's start in clock ticks since boot, and the boot's id."""
 
     pid: int
     ticks: int
@@ -26,7 +26,7 @@ class Process:
 
     @classmethod
     def from_pid(cls, pid: int) -> Process:
-        """The process that has this pid now. Raises ProcessLookupError."""
+        """Return the process that has this pid now. Raises ProcessLookupError."""
         _, ticks = _read_stat(pid)
         return cls(pid, ticks, BOOT_ID.read_text().strip())
 

@@ -1,6 +1,6 @@
 """The one validated configuration. No other module contains an address.
 
-Settings come from `HALAB_*` environment variables, then from a file (`find_config_file`), then from the
+Settings come from `HALAB_*` environment variables, then from a file (`halab.toml`), then from the
 defaults below. Everything about node k follows from k: its name is `pacemaker` and k
 in two digits, its address is the subnet's 9 + k, the last byte of its MAC is 10 + k in decimal
 digits, its corosync node id is k. So pacemaker01 is 192.168.100.10 and 52:54:00:9b:d5:11, as in the

@@ -82,7 +82,7 @@ def adapt_corosync_conf(node: Shell, path: str, text: str, graded: bool) -> str:
     present_name = CLUSTER_NAME.search(present_file)
     running = {"totem.cluster_name": present_name[2].strip()} if present_name else {}
     with suppress(StudentError):  # the file may be what the student wants to repair
-        running = corosync.settings(corosync.ask(node, corosync.ASK))
+        running = corosync.parse_settings(corosync.ask(node, corosync.SETTINGS_COMMAND))
     name = running.get("totem.cluster_name")
     if not name:
         return text

@@ -57,7 +57,9 @@ def draw_cluster(lab: Lab, status: Status | None) -> Picture:
     boxes = [_make_box(node, status, holders[node.name]) for node in lab]
     virtual_ip = str(lab.virtual_ip)
     bridge = f"{lab.settings.bridge}  {lab.settings.subnet}"
-    stopped = [f"{name}: {text}" for name, text in status.stopped_ones().items()] if status else []
+    stopped = (
+        [f"{name}: {text}" for name, text in status.describe_stopped().items()] if status else []
+    )
     sentence = " ".join([describe(boxes, virtual_ip), *(f"{text}." for text in stopped)])
     return Picture(sentence, partial(_draw, boxes, virtual_ip, bridge, stopped))
 
@@ -74,7 +76,7 @@ def _make_box(node: Node, status: Status | None, sight: Sight) -> Box:
             local_resources = [
                 name for name, nodes in status.resources.items() if node.name in nodes
             ]
-            resources = [status.label_of(name, node.name) for name in local_resources]
+            resources = [status.format_label(name, node.name) for name in local_resources]
     further = node.lab.further_addresses(node)
     return Box(node.name, str(node.address), state, dc, tuple(resources), sight, further)
 

@@ -167,11 +167,11 @@ def _begin_cib_try(
     present = cib_edits.read(first_node) if exercise.undo else original
     cleaned = deepcopy(present)
     if last_try and not keep:
-        cib_edits.take_back(cleaned, *last_try)
+        cib_edits.undo_change(cleaned, *last_try)
     cib_edits.remove(cleaned, exercise.creates)
-    if names := cib_edits.changed(present, cleaned):
-        if last_try and (edited := set(names) & set(cib_edits.changed(last_try[1], present))):
-            copy = cib_edits.keep(first_node, present)
+    if names := cib_edits.list_changed(present, cleaned):
+        if last_try and (edited := set(names) & set(cib_edits.list_changed(last_try[1], present))):
+            copy = cib_edits.save_backup(first_node, present)
             print(f"Your later changes of {', '.join(sorted(edited))} are saved in {copy}.")
         cib_edits.write(first_node, cleaned)
     if text := describe_undo(exercise, original, cleaned, tries):
@@ -207,7 +207,7 @@ def describe_undo(
 
     `original` and `cleaned` are the configuration before and after halab took the try back.
     """
-    old, new = cib_edits.objects(original), cib_edits.objects(cleaned)
+    old, new = cib_edits.index_objects(original), cib_edits.index_objects(cleaned)
     all_exercises = list(exercises.read_all().values())
     removed = [name for name in _list_undoable(original) if name not in _list_undoable(cleaned)]
     restored, unattributed = [], []
@@ -221,7 +221,7 @@ def describe_undo(
         for later_exercise in lost_names
         if later_exercise.kind != "diagnose"
     }
-    for key in cib_edits.changed(original, cleaned):
+    for key in cib_edits.list_changed(original, cleaned):
         name = (old | new)[key].get("name", key)
         if key in new:
             restored.append(_describe_restored(name, new[key]))
@@ -270,15 +270,15 @@ def _describe_restored(name: str, element: Element) -> str:
 def _collect_ids(exercise: Exercise, tries: dict[str, Try]) -> set[str]:
     """Return the ids that an exercise's task names, and those that its last try has changed."""
     last_try = tries.get(exercises.unique_key(exercise))
-    return {*exercise.creates, *(cib_edits.changed(*last_try) if last_try else ())}
+    return {*exercise.creates, *(cib_edits.list_changed(*last_try) if last_try else ())}
 
 
 def _forget_failures(lab: Lab, exercise: Exercise, original: Element, cleaned: Element) -> None:
     """Clear the failures of the resources that were removed or put back."""
     first_node, cib = lab.nodes[0], original.getroottree().getroot()
     resources = {primitive.get("id", "") for primitive in original.iter("primitive")}
-    touched = resources.intersection(cib_edits.changed(original, cleaned))
-    removed = touched - cib_edits.objects(cleaned).keys()
+    touched = resources.intersection(cib_edits.list_changed(original, cleaned))
+    removed = touched - cib_edits.index_objects(cleaned).keys()
     if removed or find_fail_counts(cib, exercise.creates):
         _wait_until_gone(lab, {*removed, *exercise.creates})
     if find_fail_counts(cib, touched - removed):

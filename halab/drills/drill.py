@@ -194,7 +194,7 @@ def repair_service(lab: Lab, service: Service, *, home: Node) -> str:
 
 def is_fencing_enabled(lab: Lab) -> bool:
     """Tell whether fencing is on. Raises StudentError if no node has quorum."""
-    return fencing.enabled(quorate_node(lab))
+    return fencing.is_enabled(quorate_node(lab))
 
 
 def _wait_for_service(

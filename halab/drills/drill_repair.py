@@ -88,6 +88,6 @@ def find_problem(lab: Lab, service: Service) -> str:
 def _calculate_patience(node: Node) -> float:
     cib = pacemaker.cib(node)
     texts = [action.get("timeout", "") for action in cib.iter("op")]
-    texts.append(pacemaker.nvpairs(cib, "op_defaults").get("timeout", ""))
-    longest = max(pacemaker.milliseconds(text) / 1000 for text in texts)
+    texts.append(pacemaker.get_nvpairs(cib, "op_defaults").get("timeout", ""))
+    longest = max(pacemaker.parse_duration(text) / 1000 for text in texts)
     return min(max(longest, DEFAULT_TIMEOUT) + BEYOND_TIMEOUT, LONGEST_WAIT)

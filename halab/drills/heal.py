@@ -93,11 +93,13 @@ def _differs_from_its_file(node: Node) -> bool:
 
     The trial start takes a second. It is not repeated while files and values stay the same.
     """
-    files = node.run(_COROSYNC_FILES, corosync.file_read(node)).stdout
-    running = corosync.settings(node.run("timeout 5 sh -c %s", corosync.ASK).stdout)
+    files = node.run(_COROSYNC_FILES, corosync.find_config_path(node)).stdout
+    running = corosync.parse_settings(
+        node.run("timeout 5 sh -c %s", corosync.SETTINGS_COMMAND).stdout
+    )
     state = (node.name, files, repr(running))
     if state not in _in_force:
-        if corosync.not_in_force(node):
+        if corosync.find_pending_changes(node):
             return True
         _in_force.add(state)
     return False
@@ -184,10 +186,10 @@ def _undo_administration(node: Node, status: pacemaker.Status, *, settings: bool
     for name in status.maintenance:
         end_standby.end(node, name, "maintenance")
     cib = pacemaker.cib(node)
-    if "maintenance-mode" in pacemaker.nvpairs(cib, "crm_config"):
+    if "maintenance-mode" in pacemaker.get_nvpairs(cib, "crm_config"):
         node.check_output("crm_attribute --type crm_config --name maintenance-mode --delete")
     if settings:
-        for constraint in pacemaker.constraints(cib):
+        for constraint in pacemaker.list_constraints(cib):
             if constraint.get("id", "").startswith("cli-"):
                 node.check_output("crm_resource --clear --resource %s", constraint["rsc"])
 
@@ -232,7 +234,7 @@ def _node_problem(node: Node) -> str:
         return str(error.seen)
     if status.ready != tuple(other.name for other in node.lab):
         return f"sees ready {', '.join(status.ready) or 'nobody'}"
-    state = pacemaker.controller(node, status)
+    state = pacemaker.read_controller_state(node, status)
     if state != "S_IDLE":
         return f"the DC is busy: {state}"
     cores = node.run(f"find {CORES} -name 'core*' -type f 2>/dev/null").stdout.split()

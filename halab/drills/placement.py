@@ -113,7 +113,7 @@ def _make_bans(cib: Element, service: Service, name: str) -> Element:
 
 def _find_clone(cib: Element, resource: str) -> str:
     """Return the id of the clone around a primitive; empty if it is in none."""
-    for outer in resource_tree.around(cib, resource):
+    for outer in resource_tree.list_parents(cib, resource):
         if outer.tag == "clone":
             return outer.get("id", "")
     return ""
@@ -121,7 +121,7 @@ def _find_clone(cib: Element, resource: str) -> str:
 
 def _is_promotable(cib: Element, clone: str) -> bool:
     path = f".//clone[@id='{clone}']/meta_attributes/nvpair[@name='promotable']"
-    return any(pacemaker.truth(pair.get("value", "")) for pair in cib.iterfind(path))
+    return any(pacemaker.parse_boolean(pair.get("value", "")) for pair in cib.iterfind(path))
 
 
 def _would_leave(node: Node) -> bool:
@@ -130,4 +130,4 @@ def _would_leave(node: Node) -> bool:
     for constraint in cib.findall("./configuration/constraints/rsc_location"):
         if constraint.get("id", "").startswith(BAN):
             scheduler.remove(constraint)
-    return len(scheduler.graph(node, cib)) > 0
+    return len(scheduler.compute_graph(node, cib)) > 0

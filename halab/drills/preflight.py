@@ -69,7 +69,7 @@ def _refuse_unfinished_work(member: Node) -> None:
             f"a drill needs the whole cluster, but {listed(idle)} is in standby or maintenance"
         )
         raise UsageError(message, fix="end that, then repeat the drill")
-    for constraint in pacemaker.constraints(pacemaker.cib(member)):
+    for constraint in pacemaker.list_constraints(pacemaker.cib(member)):
         if constraint.get("id", "").startswith(LEFTOVERS):
             raise UsageError(
                 f"a move or a ban has left the constraint {constraint['id']}",

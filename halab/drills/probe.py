@@ -146,7 +146,7 @@ class Probe:
             self.history,
             victim=victim.name,
             elsewhere=elsewhere,
-            events=journal.events(powered, self._zero, self.history.fault_at),
+            events=journal.read_events(powered, self._zero, self.history.fault_at),
             timeouts=timeouts_in_force(powered),
         )
 

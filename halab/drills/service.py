@@ -89,14 +89,14 @@ def _list_primitives(cib: Element, names: Sequence[str]) -> list[str]:
     """Return the ids of the primitives in these resources. Raises UsageError for an unknown one."""
     primitives = []
     for name in names:
-        if not resource_tree.members(cib, name):
+        if not resource_tree.list_member_ids(cib, name):
             known = [resource.get("id", "") for resource in cib.iter(*resource_tree.KINDS)]
             for other in known:
                 if other.lower() == name.lower():
                     fix = "write the name with the same capitals"
                     raise UsageError(f'unknown resource "{name}"; did you mean "{other}"?', fix=fix)
             raise make_unknown_name_error("resource", name, known)
-        primitives += resource_tree.members(cib, name)
+        primitives += resource_tree.list_member_ids(cib, name)
     return primitives
 
 
@@ -120,13 +120,13 @@ def _require_obvious_client(
 def _list_moving_with(node: Node, cib: Element, resource: str) -> list[str]:
     """Return the primitives that pacemaker would take along with one, in the CIB's order."""
     status = pacemaker.status(node)
-    places = resource_tree.places(status, resource)
+    places = resource_tree.list_active_nodes(status, resource)
     moving = set()
     for destination in node.lab:
         plan = scheduler.simulate(node, scheduler.only_on(cib, resource, destination.name))
         for operation in plan.operations:
             # What stops on another node only makes room.
             if operation.task == "stop" and operation.node in places:
-                moving.add(resource_tree.primitive_of(operation.resource))
+                moving.add(resource_tree.strip_instance_number(operation.resource))
     names = [primitive.get("id", "") for primitive in cib.iter("primitive")]
     return [name for name in names if name in moving and name not in status.devices]

@@ -65,7 +65,7 @@ class SideEffectReader:
 
     def __init__(self, lab: Lab, service: Service) -> None:
         self._lab, self._service = lab, service
-        self._began = lab.each(fencing.clock)  # virtual machines have clocks of their own
+        self._began = lab.each(fencing.read_clock)  # virtual machines have clocks of their own
         self.effects = SideEffects()
 
     def read(self, *, skip: Node | None = None) -> SideEffects:
@@ -85,10 +85,10 @@ class SideEffectReader:
         return self.effects
 
     def _read_cluster(self, node: Node) -> None:
-        status = pacemaker.result(pacemaker.ask(node, "crm_mon -1 --output-as=xml").stdout)
+        status = pacemaker.parse_result(pacemaker.ask(node, "crm_mon -1 --output-as=xml").stdout)
         self._add_failures(parse_failures(status))
         self.effects.hanging = parse_pending(pacemaker.cib(node))
-        for event in reversed(fencing.history(node, self._began[node.name])):
+        for event in reversed(fencing.read_history(node, self._began[node.name])):
             known = [(other.target, other.status) for other in self.effects.fencings]
             if event.status != "pending" and (event.target, event.status) not in known:
                 self.effects.fencings.append(event)
@@ -125,7 +125,7 @@ def parse_scheduler_log(text: str) -> list[Action]:
     """Return the failed actions that pacemaker-schedulerd names in these lines of its log."""
     actions = []
     for line in UNEXPECTED_RESULT.finditer(text):
-        resource = resource_tree.primitive_of(line["resource"])
+        resource = resource_tree.strip_instance_number(line["resource"])
         actions.append(Action(resource, line["task"], line["node"], line["result"]))
     return actions
 
@@ -135,7 +135,9 @@ def parse_failures(status: Element) -> list[Action]:
     actions = []
     for failure in status.iterfind("./failures/failure"):
         task = failure.get("task", "")
-        resource = resource_tree.primitive_of(failure.get("op_key", "").rpartition(f"_{task}_")[0])
+        resource = resource_tree.strip_instance_number(
+            failure.get("op_key", "").rpartition(f"_{task}_")[0]
+        )
         if task == "monitor" and failure.get("interval") == "0":
             task = "probe"
         words = [failure.get("exitstatus"), failure.get("exitreason")]
@@ -150,7 +152,7 @@ def parse_pending(cib: Element) -> list[Action]:
     actions = []
     for resource in cib.iterfind("./status//lrm_resource"):
         for entry in resource.iterfind(f"lrm_rsc_op[@op-status='{PENDING}']"):
-            name = resource_tree.primitive_of(resource.get("id", ""))
+            name = resource_tree.strip_instance_number(resource.get("id", ""))
             actions.append(Action(name, entry.get("operation", ""), entry.get("on_node", "")))
     return actions
 

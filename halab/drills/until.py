@@ -164,12 +164,12 @@ def failed(node: Node, times: int) -> tuple[str, ...]:
 def fenced(node: Node, target: Node, since: float = 0) -> fencing.Event:
     """Wait until the history on this node says that the target was fenced; return the event.
 
-    `since`: seconds of the node's clock (`fencing.clock`) before which events do not count."""
+    `since`: seconds of the node's clock (`fencing.read_clock`) before which events do not count."""
 
     def successes() -> list[fencing.Event]:
         """The events that fenced the target."""
         found = []
-        for event in fencing.history(node, since):
+        for event in fencing.read_history(node, since):
             if event.target == target.name and event.status == "success":
                 found.append(event)
         return found

@@ -155,10 +155,10 @@ def _restore_whole(member: Node, saved: Element) -> None:
     present = cib_edits.read(member)
     if _index_elements(present) == _index_elements(saved):
         return
-    backup = cib_edits.keep(member, present)
-    objects = cib_edits.objects(saved) | cib_edits.objects(present)
+    backup = cib_edits.save_backup(member, present)
+    objects = cib_edits.index_objects(saved) | cib_edits.index_objects(present)
     names = []
-    for key in cib_edits.changed(saved, present):
+    for key in cib_edits.list_changed(saved, present):
         is_level = objects[key].tag == "fencing-level"
         name = "the fencing topology" if is_level else objects[key].get("name", key)
         if name not in names:
@@ -176,9 +176,9 @@ def _take_back_changes(member: Node, cell_notes: list[ExperimentNote]) -> None:
     for note in reversed(cell_notes):
         if note.after:
             before, after = note.before.xml, note.after.xml
-            cib_edits.take_back(wanted, before, after)
+            cib_edits.undo_change(wanted, before, after)
             remaining += _list_remaining_changes(wanted, before, after)
-    if names := cib_edits.changed(present, wanted):
+    if names := cib_edits.list_changed(present, wanted):
         cib_edits.write(member, wanted)
         announce(f"undone these changes of the last experiment or practice: {', '.join(names)}")
     if remaining:

@@ -153,7 +153,7 @@ def _read_view(node: Node) -> View:
         return View()
     cmap = corosync.cmap(node)
     joined = sorted(
-        node_id for node_id, state in corosync.members(cmap).items() if state == "joined"
+        node_id for node_id, state in corosync.parse_members(cmap).items() if state == "joined"
     )
     notices_after = sum(corosync.timeouts(cmap)) / 1000
     if not has_pacemaker:
@@ -175,7 +175,7 @@ def will_stay_unchanged(lab: Lab, views: dict[str, View]) -> bool:
     """
 
     def will_stay(node: Node) -> bool:
-        graph = scheduler.graph(node, pacemaker.cib(node))
+        graph = scheduler.compute_graph(node, pacemaker.cib(node))
         horizon = time.time() + seconds("election")  # no check waits longer
         if len(graph) or float(graph.get("recheck-by", horizon)) < horizon:
             return False
@@ -205,7 +205,7 @@ def let_transition_end(node: Node) -> None:
         return
     with answers.recording.paused(), suppress(HalabError):
         eventually(
-            lambda: pacemaker.controller(node),
+            lambda: pacemaker.read_controller_state(node),
             lambda state: state not in _WORKING,
             within="resource",
         )

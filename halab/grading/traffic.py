@@ -178,6 +178,6 @@ def _trace_packet(
             fields["state"] = "established"  # the receiver's own packets have opened the way
         # Bridged packets pass the host's rules only if the kernel has loaded br_netfilter.
         is_bridged = hop.iif == hop.oif
-        for drop in firewall_rules.drops(rules.get(hop.machine, ""), hop.hooks, fields):
+        for drop in firewall_rules.find_drops(rules.get(hop.machine, ""), hop.hooks, fields):
             is_certain = drop.certain and not is_bridged
             yield Blockage(hop.machine, description, drop._replace(certain=is_certain))

@@ -183,7 +183,7 @@ def _read_settings(lab: Lab, service: Service) -> dict[str, str]:
             monitors = [f"every {monitor.interval / 1000:g} s" for monitor in resource.monitors]
             settings[f"monitor of {name}"] = ", ".join(monitors) or "none"
     for section in ("op_defaults", "rsc_defaults"):
-        for key, value in pacemaker.nvpairs(cib, section).items():
+        for key, value in pacemaker.get_nvpairs(cib, section).items():
             settings[f"{section} {key}"] = value
     settings["nodes"] = f"{len(lab.nodes)}, engine {lab.settings.engine}"
     settings["processors for all nodes"] = str(os.process_cpu_count())

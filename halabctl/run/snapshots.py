@@ -128,7 +128,11 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
     daemons = {daemon for manifest in chapter_manifests for daemon in manifest.daemons}
     if "pacemaker" in daemons:  # before that, its first election would only cost time
         booting.wait_until_settled(lab)
-    if "corosync" in daemons and not fence_key and _renew_key(lab, corosync.key_file(lab.nodes[0])):
+    if (
+        "corosync" in daemons
+        and not fence_key
+        and _renew_key(lab, corosync.find_key_path(lab.nodes[0]))
+    ):
         lab.nodes[0].check_output("corosync-cfgtool -R")  # all nodes read the key again
 
 

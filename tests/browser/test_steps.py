@@ -20,13 +20,13 @@ from pydantic import TypeAdapter
 from halab.core import progress_events
 from halab.core.timeouts import eventually
 from tests.unit.halab.desk.test_narration import History, failover
-progress_events.tell(progress_events.Step("verdict", "✔ passed: A title with <b>tags</b>"))
-progress_events.say("crashing pacemaker01")
-progress_events.say("pacemaker01 is fenced after 4 s")
-progress_events.tell(progress_events.Step("now", "checking: Each node is fenced"))
+progress_events.publish(progress_events.Step("verdict", "✔ passed: A title with <b>tags</b>"))
+progress_events.report_step("crashing pacemaker01")
+progress_events.report_step("pacemaker01 is fenced after 4 s")
+progress_events.publish(progress_events.Step("now", "checking: Each node is fenced"))
 eventually(Path({go!r}).exists, within=60)
 timeline = TypeAdapter(History).dump_json(failover(6)).decode()
-progress_events.tell(progress_events.Step("timeline", timeline))"""
+progress_events.publish(progress_events.Step("timeline", timeline))"""
 
 
 @pytest.fixture(scope="module")

@@ -131,7 +131,7 @@ def _maintained(lab: Lab, node: Node) -> None:
 
 
 def _moved(lab: Lab, node: Node) -> None:
-    constraints = pacemaker.constraints(pacemaker.cib(node))
+    constraints = pacemaker.list_constraints(pacemaker.cib(node))
     assert [c["node"] for c in constraints if c["id"].startswith("cli-ban")] == [node.name]
 
 

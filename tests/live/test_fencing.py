@@ -61,11 +61,11 @@ def test_fencing_can_be_enabled_and_disabled_again_and_again(live):
     lab = live.lab
     for _ in range(2):
         fencing_setup.disable(lab)
-        assert not fencing.enabled(lab.nodes[0])
+        assert not fencing.is_enabled(lab.nodes[0])
         assert not FenceDevice(lab).running and not pacemaker.status(lab.nodes[0]).devices
     for _ in range(2):
         fencing_setup.enable(lab)
-        assert fencing.enabled(lab.nodes[0])
+        assert fencing.is_enabled(lab.nodes[0])
         assert FenceDevice(lab).running
         assert pacemaker.status(lab.nodes[0]).devices == (fencing_setup.NAME,)
     device = stonith.read_devices(lab.nodes[0])[fencing_setup.NAME]
@@ -138,12 +138,12 @@ def test_a_request_with_another_key_gets_no_answer(live):
 
 def test_a_node_is_fenced_once_the_device_is_reachable_again(live):
     lab, (one, two) = live.lab, live.lab.nodes
-    before, since = processes(lab), fencing.clock(one)
+    before, since = processes(lab), fencing.read_clock(one)
     with FenceDevice(lab).unreachable():
         two.check_output("pkill -KILL -x corosync")
         until.unclean(one, two)
         assert stays(lambda: processes(lab), before.__eq__, samples=6, every=0.5) == before
-        assert not [e for e in fencing.history(one, since) if e.status == "success"]
+        assert not [e for e in fencing.read_history(one, since) if e.status == "success"]
     assert until.fenced(one, two, since).origin == one.name
     after = processes(lab)
     assert after[one.name] == before[one.name] and after[two.name] != before[two.name]
@@ -170,7 +170,7 @@ def test_when_two_nodes_fence_each_other_one_wins_and_the_loser_waits_for_it(liv
     lab, (one, two) = live.lab, live.lab.nodes
     one.check_output("crm resource param Fencing set pcmk_delay_base %s", f"{one.name}:5s")
     until.idle(one)
-    before, since = processes(lab), fencing.clock(one)
+    before, since = processes(lab), fencing.read_clock(one)
     with faults.partition(lab, [two]):
         until.fenced(one, two, since)
         two.close()

@@ -26,8 +26,8 @@ def test_the_scheduler_answers_without_a_cluster(shell: ImageShell) -> None:
     captured = ROOT / "tests/unit/captured" / load().release / "cib.xml"
     cib = pacemaker.parse(captured.read_text(), "cib")
     scheduler.set_option(cib, "enable-acl", "true")  # no ACL knows our user
-    transition = scheduler.simulate(shell, scheduler.stopped(cib, "ClusterIP"))
-    assert transition.in_order(("WebSite", "stop"), ("ClusterIP", "stop"))
+    transition = scheduler.simulate(shell, scheduler.copy_with_stopped(cib, "ClusterIP"))
+    assert transition.is_in_order(("WebSite", "stop"), ("ClusterIP", "stop"))
     cib.append(cib.makeelement("nonsense"))
     with pytest.raises(StudentError):
         scheduler.simulate(shell, cib)

@@ -254,11 +254,13 @@ def facts(lab: Lab) -> dict[str, object]:
     node = lab.nodes[0]
     return {
         "crm_mon": pacemaker.status(node),
-        "cibadmin": pacemaker.digest(node),
-        "crm_simulate": scheduler.simulate(node, scheduler.unplaced(pacemaker.cib(node))),
-        "crmadmin": pacemaker.controller(node),
+        "cibadmin": pacemaker.read_digest(node),
+        "crm_simulate": scheduler.simulate(
+            node, scheduler.copy_without_locations(pacemaker.cib(node))
+        ),
+        "crmadmin": pacemaker.read_controller_state(node),
         "corosync-cmapctl": corosync.joined(node),
-        "corosync-quorumtool": corosync.needed(node),
+        "corosync-quorumtool": corosync.read_quorum_votes(node),
         "ip": node.check_output("ip -4 -o addr show dev lo"),
         "cat": node.check_output("cat /etc/hostname"),
         "bash": node.get("/etc/hostname"),

@@ -199,7 +199,7 @@ def test_a_service_moves_and_its_constraint_is_cleared(
 
 def moves(node: Shell) -> list[dict[str, str]]:
     """Return the constraints that a move has left."""
-    found = pacemaker.constraints(pacemaker.cib(node))
+    found = pacemaker.list_constraints(pacemaker.cib(node))
     return [constraint for constraint in found if constraint["id"].startswith("cli-")]
 
 

@@ -48,7 +48,7 @@ def reloaded(lab: Lab, script: str) -> Iterator[None]:
 
     def whole(node: Node) -> bool:
         """Report whether the node sees all members, has all links, and had the token just now."""
-        links = corosync.links(corosync.cmap(node, "stats"))
+        links = corosync.parse_links(corosync.cmap(node, "stats"))
         for (other, _), connected in links.items():
             if other in everybody and other != node.number and not connected:
                 return False

@@ -40,7 +40,7 @@ def cluster(monkeypatch):
 
 
 def test_a_proxy_that_binds_only_the_virtual_ip_gets_it_for_a_run(cluster, monkeypatch):
-    monkeypatch.setattr(proxies, "listens", lambda *_: False)
+    monkeypatch.setattr(proxies, "is_listening", lambda *_: False)
     holders = []
 
     def test(places):

@@ -46,17 +46,17 @@ def on_map(function: Callable[[dict[str, str]], object]) -> Callable[[str], obje
 #: name -> the parser, and an output that it understands.
 PARSERS: dict[str, tuple[Callable[[str], object], str]] = {
     "crm_mon": (pacemaker.parse_status, read("crm_mon-failure.xml")),
-    "cib": (lambda text: pacemaker.constraints(pacemaker.parse(text, "cib")), read("cib.xml")),
+    "cib": (lambda text: pacemaker.list_constraints(pacemaker.parse(text, "cib")), read("cib.xml")),
     "cmap": (corosync.parse_cmap, read("cmap.txt")),
-    "identities": (on_map(corosync.identities), read("cmap.txt")),
+    "identities": (on_map(corosync.parse_identities), read("cmap.txt")),
     "timeouts": (on_map(corosync.timeouts), read("cmap.txt")),
-    "connecting": (on_map(lambda cmap: corosync.connecting(cmap, 0)), read("cmap.txt")),
-    "members": (on_map(corosync.members), read("cmap.txt")),
-    "options": (corosync.settings, read("cmap-conf.txt")),
-    "rules": (corosync.parse_rules, "Flags:            2Node Quorate WaitForAll "),
-    "links of corosync": (on_map(corosync.links), read("cmap-stats.txt")),
+    "connecting": (on_map(lambda cmap: corosync.compute_connect_time(cmap, 0)), read("cmap.txt")),
+    "members": (on_map(corosync.parse_members), read("cmap.txt")),
+    "options": (corosync.parse_settings, read("cmap-conf.txt")),
+    "rules": (corosync.parse_quorum_rules, "Flags:            2Node Quorate WaitForAll "),
+    "links of corosync": (on_map(corosync.parse_links), read("cmap-stats.txt")),
     "journal": (lambda text: journal.parse_journal(text, "n"), read("journal-power-cut.jsonl")),
-    "clocks": (journal.clock_step, read("journal-power-cut.jsonl")),
+    "clocks": (journal.measure_clock_step, read("journal-power-cut.jsonl")),
     "graph": (
         lambda text: scheduler.read_graph(pacemaker.parse(text, "transition_graph")),
         read("graph-failure.xml"),
@@ -72,7 +72,7 @@ PARSERS: dict[str, tuple[Callable[[str], object], str]] = {
     "items": (stonith.parse_items, DEVICES),
     "packages": (lambda text: list(parse_packages(text)), PACKAGES),
     "observation": (lambda text: parse_observation(text, 0.0), OBSERVATION),
-    "milliseconds": (pacemaker.milliseconds, "PT1M30S"),
+    "milliseconds": (pacemaker.parse_duration, "PT1M30S"),
 }
 
 

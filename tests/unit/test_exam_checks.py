@@ -39,7 +39,7 @@ def test_a_page_names_its_node_and_no_other(status, page, server, settings, monk
         close=lambda: None,
     )
     monkeypatch.setattr(pages, "HTTPConnection", lambda *_, **__: client)
-    monkeypatch.setattr(pages.network_guard, "before_connecting", lambda _: None)
+    monkeypatch.setattr(pages.network_guard, "require_reachable", lambda _: None)
     monkeypatch.setattr(Lab, "holder", lambda _: "pacemaker02")
     assert checks.Site(Lab(settings), checks.draw_specification(settings)).server() == server
 

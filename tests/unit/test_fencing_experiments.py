@@ -32,7 +32,7 @@ def test_a_test_fence_needs_the_machine_and_the_history(monkeypatch, run, status
     lab = Mock()
     lab.node.return_value.configure_mock(name="third", state="running" if run else "shut off")
     lab.hypervisor.pid.return_value = run
-    monkeypatch.setattr(fencing, "history", lambda *_: [Mock(target="third", status=status)])
+    monkeypatch.setattr(fencing, "read_history", lambda *_: [Mock(target="third", status=status)])
     verdict, sentence = outcomes.judge_test_fence(
         Watch(lab, prepared=outcomes.MachinesBefore({"third": 1}, 0))
     )

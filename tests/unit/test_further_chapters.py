@@ -65,7 +65,7 @@ def test_a_row_has_failed_only_if_the_server_refused_it(error, told):
 
 def test_the_client_refuses_to_work_outside_the_lab_host(settings, monkeypatch):
     monkeypatch.setattr(writer, "_WithoutPassword", lambda *_, **__: pytest.fail("connected"))
-    monkeypatch.setattr(writer.network_guard, "MARK", settings.state / "missing")
+    monkeypatch.setattr(writer.network_guard, "LAB_HOST_MARKER", settings.state / "missing")
     with pytest.raises(HostDown):
         writer.query(settings.virtual_ip, "select 1")
 

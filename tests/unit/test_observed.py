@@ -100,9 +100,9 @@ def test_an_orphan_may_be_called_removed(captured: Read) -> None:
 def test_the_newer_name_of_an_option_does_not_override_a_what_if(captured: Read) -> None:
     cib = pacemaker.parse(captured("cib.xml").replace("stonith-enabled", "fencing-enabled"), "cib")
     scheduler.set_option(cib, "stonith-enabled", "true")
-    options = pacemaker.nvpairs(cib, "crm_config")
+    options = pacemaker.get_nvpairs(cib, "crm_config")
     assert (options["stonith-enabled"], options.get("fencing-enabled")) == ("true", None)
 
 
 def test_the_uuid_of_pcs_is_a_known_option() -> None:
-    assert corosync.unknown_options({"totem.cluster_uuid": "5d1c7e0a"}) == []
+    assert corosync.find_unknown_options({"totem.cluster_uuid": "5d1c7e0a"}) == []

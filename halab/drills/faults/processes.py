@@ -136,7 +136,7 @@ def _refuse_namesakes(node: Node, service: Service) -> None:
     status = pacemaker.status(node)
     for name, other in service.definitions.items():
         is_namesake = other.agent in agents and other.agent.split(":")[-1] in PROGRAMS
-        is_there = node.name in resource_tree.places(status, name)
+        is_there = node.name in resource_tree.list_active_nodes(status, name)
         if is_namesake and is_there and name not in service.resources:
             message = f"halab cannot tell the service's processes from those of {name}"
             raise UsageError(message, fix="name the service's pid file with `--process`")

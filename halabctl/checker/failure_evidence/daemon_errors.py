@@ -200,7 +200,7 @@ def find_bad_operations(node_name: str, survey: Survey) -> Iterator[Evidence]:
         if operation.age >= HANGING_SECONDS:
             yield _describe_hanging_operation(operation, node_name, survey)
     with suppress(StudentError):  # pacemaker does not answer
-        for failure in pacemaker.result(survey.status_xml).iterfind("./failures/failure"):
+        for failure in pacemaker.parse_result(survey.status_xml).iterfind("./failures/failure"):
             if failure.get("node") == node_name:
                 yield _describe_failed_operation(failure, survey)
 

@@ -147,7 +147,7 @@ def find_unloaded_changes(node_name: str, survey: Survey) -> Iterator[Evidence]:
     """
     if survey.cmap and COROSYNC_CONF in survey.files:
         cmap = corosync.parse_cmap(survey.cmap)
-        if lines := corosync.unloaded_options(survey.files[COROSYNC_CONF].text, cmap):
+        if lines := corosync.find_unloaded_options(survey.files[COROSYNC_CONF].text, cmap):
             yield Evidence(title=f"the running corosync differs from {COROSYNC_CONF}:", lines=lines)
     if paths := [path for path, file in survey.files.items() if file.unread]:
         title = "these files were written after the running daemon had read them:"

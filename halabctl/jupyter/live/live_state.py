@@ -188,7 +188,7 @@ def _cluster(status: Status | None, views: dict[str, NodeView]) -> dict:
         "quorum": status.quorum,
         "resources": {name: list(nodes) for name, nodes in status.resources.items()},
         "promoted": [list(pair) for pair in status.promoted],
-        "stopped": status.stopped_ones(),
+        "stopped": status.describe_stopped(),
         "failures": list(status.failures),
     }
 
@@ -216,7 +216,7 @@ def _node(
     resources = []
     if status:
         here = [name for name, nodes in status.resources.items() if node.name in nodes]
-        resources = [status.label_of(name, node.name) for name in here]
+        resources = [status.format_label(name, node.name) for name in here]
     return {
         "name": node.name,
         "address": str(node.address),

@@ -79,7 +79,7 @@ def admit(settings: Settings, line: Callable[[str], None], *, agreed: bool) -> d
     if not agreed:
         raise UsageError(f"you have not agreed yet: {text}", fix="run `halab up --yes` to agree")
     line(f"you agreed: {text}")
-    known = "".join(node.machine.known for node in settings.identities if node.machine)
+    known = "".join(node.machine.known_hosts_line for node in settings.identities if node.machine)
     return {"image": "", "image_digest": sha256(known.encode()).hexdigest()}
 
 

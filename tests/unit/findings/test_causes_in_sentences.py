@@ -43,7 +43,7 @@ def cluster(settings, monkeypatch):
         monkeypatch.setattr(Node, "answers", True)
         monkeypatch.setattr(Node, "run", run)
         monkeypatch.setattr(pacemaker, "cib", lambda _: cib)
-        monkeypatch.setattr(effective, "locations", lambda *_: ["ban"])
+        monkeypatch.setattr(effective, "find_effective_locations", lambda *_: ["ban"])
         monkeypatch.setattr(effective, "meta", lambda *_: "1")
         monkeypatch.setattr(effective, "options", lambda *_: {"stonith-enabled": "false"})
         return Lab(settings), cib
@@ -70,7 +70,7 @@ def test_the_resource_that_adds_an_address(cluster):
 
 def test_the_timers_of_a_slow_link(cluster, monkeypatch):
     lab, _ = cluster(outputs={"cat %s": PINGS})
-    monkeypatch.setattr(corosync, "file_read", lambda _: "corosync.conf")
+    monkeypatch.setattr(corosync, "find_config_path", lambda _: "corosync.conf")
     monkeypatch.setattr(corosync, "cmap", lambda _: {})
     monkeypatch.setattr(corosync, "timeouts", lambda _: (1000, 1200))
     assert "knet_ping_interval: 20000" in cause(

@@ -129,7 +129,7 @@ def test_a_damaged_key_of_the_lab_is_named_with_the_way_out(
 def test_no_line_of_a_file_behind_a_link_reaches_an_error(tmp_path: Path, monkeypatch) -> None:
     (tmp_path / "secret").write_text("three secret words=\n")
     (tmp_path / "link").symlink_to("secret")
-    monkeypatch.setattr(ssh.network_guard, "before_connecting", lambda address: None)
+    monkeypatch.setattr(ssh.network_guard, "require_reachable", lambda address: None)
     connection = Ssh(Settings().identities[0], tmp_path / "link", tmp_path / "link")
     for read in (lambda: connection.connect(1), connection._load_private_key):
         with pytest.raises(OSError, match="symbolic links"):

@@ -46,7 +46,7 @@ def test_cmap_leaves_out_lines_without_a_value() -> None:
 
 
 def test_members_of_a_whole_cluster_have_all_joined(captured: Read) -> None:
-    assert corosync.members(corosync.parse_cmap(captured("cmap.txt"))) == {
+    assert corosync.parse_members(corosync.parse_cmap(captured("cmap.txt"))) == {
         1: "joined",
         2: "joined",
         3: "joined",
@@ -54,11 +54,13 @@ def test_members_of_a_whole_cluster_have_all_joined(captured: Read) -> None:
 
 
 def test_members_of_the_first_node_alone_are_itself(captured: Read) -> None:
-    assert corosync.members(corosync.parse_cmap(captured("cmap-one-of-three.txt"))) == {1: "joined"}
+    assert corosync.parse_members(corosync.parse_cmap(captured("cmap-one-of-three.txt"))) == {
+        1: "joined"
+    }
 
 
 def test_lost_members_have_left(captured: Read) -> None:
-    assert corosync.members(corosync.parse_cmap(captured("cmap-two-left.txt"))) == {
+    assert corosync.parse_members(corosync.parse_cmap(captured("cmap-two-left.txt"))) == {
         1: "joined",
         2: "left",
         3: "left",
@@ -67,7 +69,9 @@ def test_lost_members_have_left(captured: Read) -> None:
 
 def test_a_map_without_members_has_no_members() -> None:
     assert (
-        corosync.members({"runtime.members.x.status": "joined", "runtime.members.1.ip": "r(0)"})
+        corosync.parse_members(
+            {"runtime.members.x.status": "joined", "runtime.members.1.ip": "r(0)"}
+        )
         == {}
     )
 
@@ -97,7 +101,7 @@ def test_cmap_of_a_node_without_corosync_names_node_and_reason() -> None:
 
 
 def test_links_of_a_healthy_cluster_are_all_connected(captured: Read) -> None:
-    assert corosync.links(corosync.parse_cmap(captured("cmap-stats.txt"))) == {
+    assert corosync.parse_links(corosync.parse_cmap(captured("cmap-stats.txt"))) == {
         (1, 0): True,
         (2, 0): True,
         (3, 0): True,
@@ -105,12 +109,12 @@ def test_links_of_a_healthy_cluster_are_all_connected(captured: Read) -> None:
 
 
 def test_links_to_nodes_without_power_are_not_connected(captured: Read) -> None:
-    found = corosync.links(corosync.parse_cmap(captured("cmap-stats-two-left.txt")))
+    found = corosync.parse_links(corosync.parse_cmap(captured("cmap-stats-two-left.txt")))
     assert found == {(1, 0): True, (2, 0): False, (3, 0): False}
 
 
 def test_the_configuration_map_has_no_links(captured: Read) -> None:
-    assert corosync.links(corosync.parse_cmap(captured("cmap.txt"))) == {}
+    assert corosync.parse_links(corosync.parse_cmap(captured("cmap.txt"))) == {}
 
 
 def test_timeouts_are_those_in_effect_and_not_those_in_the_file(captured: Read) -> None:
@@ -122,9 +126,9 @@ def test_timeouts_are_those_in_effect_and_not_those_in_the_file(captured: Read) 
 def test_a_link_connects_after_some_answers(captured: Read) -> None:
     found = corosync.parse_cmap(captured("cmap.txt"))
     interval = int(found["runtime.config.totem.interface.0.knet_ping_interval"])
-    assert corosync.connecting(found, 0) == 2 * interval
+    assert corosync.compute_connect_time(found, 0) == 2 * interval
     found["totem.interface.0.knet_pong_count"] = "5"
-    assert corosync.connecting(found, 0) == 5 * interval
+    assert corosync.compute_connect_time(found, 0) == 5 * interval
 
 
 @pytest.mark.parametrize("value", [None, "", "soon", "-1", "9" * 5000])
@@ -146,10 +150,10 @@ STATUS = "Quorum:           2  \nFlags:            Quorate LastManStanding \n"
 
 
 def test_the_rules_in_force_are_among_the_flags() -> None:
-    assert corosync.rules(Answers(0, STATUS)) == ["last_man_standing"]
+    assert corosync.read_quorum_rules(Answers(0, STATUS)) == ["last_man_standing"]
     pair = STATUS.replace("LastManStanding", "2Node WaitForAll Qdevice")
-    assert corosync.rules(Answers(2, pair)) == ["two_node", "wait_for_all"]
-    assert corosync.rules(Answers(1, stderr="Cannot initialize QUORUM service")) == []
+    assert corosync.read_quorum_rules(Answers(2, pair)) == ["two_node", "wait_for_all"]
+    assert corosync.read_quorum_rules(Answers(1, stderr="Cannot initialize QUORUM service")) == []
 
 
 def test_a_cipher_of_none_is_no_encryption_whatever_secauth_says() -> None:
@@ -160,21 +164,21 @@ def test_a_cipher_of_none_is_no_encryption_whatever_secauth_says() -> None:
         ({"totem.crypto_cipher": "aes256"}, True),
         ({"totem.crypto_cipher": "aes256", "totem.transport": "udpu"}, False),
     ]
-    assert [corosync.encrypts(cmap) for cmap, _ in cases] == [want for _, want in cases]
+    assert [corosync.is_encrypting(cmap) for cmap, _ in cases] == [want for _, want in cases]
 
 
 NODES = {k: (f"pacemaker0{k}", f"192.168.100.{9 + k}") for k in (1, 2, 3)}
 
 
 def test_each_node_id_has_its_name_and_its_address(captured: Read) -> None:
-    assert corosync.identities(corosync.parse_cmap(captured("cmap.txt"))) == NODES
+    assert corosync.parse_identities(corosync.parse_cmap(captured("cmap.txt"))) == NODES
 
 
 def test_a_node_that_left_keeps_its_address_and_one_that_never_joined_has_no_address(
     captured: Read,
 ) -> None:
-    assert corosync.identities(corosync.parse_cmap(captured("cmap-two-left.txt"))) == NODES
-    assert corosync.identities(corosync.parse_cmap(captured("cmap-one-of-three.txt"))) == {
+    assert corosync.parse_identities(corosync.parse_cmap(captured("cmap-two-left.txt"))) == NODES
+    assert corosync.parse_identities(corosync.parse_cmap(captured("cmap-one-of-three.txt"))) == {
         1: NODES[1],
         2: ("pacemaker02", ""),
         3: ("pacemaker03", ""),
@@ -187,14 +191,14 @@ def test_a_node_without_a_name_has_an_empty_one(captured: Read) -> None:
         for line in captured("cmap.txt").splitlines(True)
         if not line.startswith("nodelist.node.1.name ")
     )
-    assert corosync.identities(corosync.parse_cmap(text)) == NODES | {2: ("", NODES[2][1])}
+    assert corosync.parse_identities(corosync.parse_cmap(text)) == NODES | {2: ("", NODES[2][1])}
 
 
 def test_names_go_with_the_node_id_and_not_with_the_place_in_the_list(captured: Read) -> None:
     text = captured("cmap.txt").replace(
         "nodelist.node.0.nodeid (u32) = 1", "nodelist.node.0.nodeid (u32) = 7"
     )
-    assert corosync.identities(corosync.parse_cmap(text))[7] == ("pacemaker01", "")
+    assert corosync.parse_identities(corosync.parse_cmap(text))[7] == ("pacemaker01", "")
 
 
 MALFORMED = (
@@ -205,7 +209,7 @@ MALFORMED = (
 
 def test_an_unknown_option_is_named_with_the_one_that_is_most_like_it() -> None:
     cmap = {"totem.tokn": "1000", "nodelist.node.0.zzz": "1", "totem.token": "1000"}
-    assert corosync.unknown_options(cmap) == [
+    assert corosync.find_unknown_options(cmap) == [
         "nodelist.node.0.zzz",
         "totem.tokn (did you mean token?)",
     ]
@@ -213,35 +217,40 @@ def test_an_unknown_option_is_named_with_the_one_that_is_most_like_it() -> None:
 
 def test_a_map_that_is_malformed_has_neither_nodes_nor_options() -> None:
     cmap = corosync.parse_cmap(MALFORMED)
-    assert (corosync.identities(cmap), corosync.unknown_options(cmap)) == ({}, [])
-    assert (corosync.identities({}), corosync.unknown_options({})) == ({}, [])
+    assert (corosync.parse_identities(cmap), corosync.find_unknown_options(cmap)) == ({}, [])
+    assert (corosync.parse_identities({}), corosync.find_unknown_options({})) == ({}, [])
 
 
 def test_a_malformed_address_of_a_member_is_empty() -> None:
     cmap = corosync.parse_cmap(
         "nodelist.node.0.nodeid (u32) = 1\nruntime.members.1.ip (str) = r(0) ip\n"
     )
-    assert corosync.identities(cmap) == {1: ("", "")}
+    assert corosync.parse_identities(cmap) == {1: ("", "")}
 
 
 @pytest.mark.parametrize("number", ["", "one", "٣", "9" * 5000])
 def test_a_node_without_a_number_as_its_id_is_left_out(number: str) -> None:
     cmap = {"nodelist.node.0.nodeid": number, "nodelist.node.1.nodeid": "2"}
-    assert corosync.identities(cmap) == {2: ("", "")}
+    assert corosync.parse_identities(cmap) == {2: ("", "")}
 
 
 def test_numbers_too_long_for_corosync_are_passed_over() -> None:
     long = "9" * 5000
-    assert corosync.members({f"runtime.members.{long}.status": "joined"}) == {}
-    assert corosync.links({f"stats.knet.node1.link{long}.connected": "1"}) == {}
-    assert corosync.needed(Answers(0, f"Quorum:  {'9' * 20}")) == int("9" * 20)
+    assert corosync.parse_members({f"runtime.members.{long}.status": "joined"}) == {}
+    assert corosync.parse_links({f"stats.knet.node1.link{long}.connected": "1"}) == {}
+    assert corosync.read_quorum_votes(Answers(0, f"Quorum:  {'9' * 20}")) == int("9" * 20)
     with pytest.raises(StudentError, match="tx_crypt_packets"):
-        corosync.encrypted(Answers(0, f"stats.knet.handle.tx_crypt_packets (u64) = {long}"))
+        corosync.count_encrypted_packets(
+            Answers(0, f"stats.knet.handle.tx_crypt_packets (u64) = {long}")
+        )
 
 
 def test_statistics_without_encrypted_packets_count_zero() -> None:
-    assert corosync.encrypted(Answers(0, "stats.x (u64) = 1")) == 0
-    assert corosync.encrypted(Answers(0, "stats.knet.handle.tx_crypt_packets (u64) = 7")) == 7
+    assert corosync.count_encrypted_packets(Answers(0, "stats.x (u64) = 1")) == 0
+    assert (
+        corosync.count_encrypted_packets(Answers(0, "stats.knet.handle.tx_crypt_packets (u64) = 7"))
+        == 7
+    )
 
 
 def test_a_value_may_contain_any_character_but_a_line_feed() -> None:
@@ -252,11 +261,11 @@ def test_a_value_may_contain_any_character_but_a_line_feed() -> None:
 
 @pytest.mark.parametrize("name", ["cmap.txt", "cmap-one-of-three.txt", "cmap-two-left.txt"])
 def test_a_healthy_file_has_no_unknown_option(captured: Read, name: str) -> None:
-    assert corosync.unknown_options(corosync.parse_cmap(captured(name))) == []
+    assert corosync.find_unknown_options(corosync.parse_cmap(captured(name))) == []
 
 
 def unknown(captured: Read, *lines: str) -> list[str]:
-    return corosync.unknown_options(
+    return corosync.find_unknown_options(
         corosync.parse_cmap("\n".join([captured("cmap.txt").rstrip("\n"), *lines]))
     )
 
@@ -323,23 +332,25 @@ SOCKET = 'UNCONN 0 0 192.168.100.10:{} 0.0.0.0:* users:(("corosync",pid=675,fd=2
 
 def settings(captured: Read, old: str = "", new: str = "") -> dict[str, str]:
     """The settings of a corosync that has read the captured file, with one change."""
-    return corosync.settings(captured("cmap-conf.txt").replace(old, new) + SOCKET.format(5405))
+    return corosync.parse_settings(
+        captured("cmap-conf.txt").replace(old, new) + SOCKET.format(5405)
+    )
 
 
 def test_a_corosync_that_read_its_file_differs_in_nothing(captured: Read) -> None:
     found = settings(captured)
     assert (found["totem.token"], found["UDP sockets"]) == ("1000", "192.168.100.10:5405")
-    assert corosync.differing(found, settings(captured)) == {}
+    assert corosync.compare_settings(found, settings(captured)) == {}
 
 
 @pytest.mark.parametrize("name", ["totem.token", "totem.crypto_cipher", "nodelist.node.1.name"])
 def test_an_option_that_one_of_the_two_lacks_is_listed(captured: Read, name: str) -> None:
     whole, line = settings(captured), name + r" "
     without = settings(captured, line, "runtime.x ")
-    assert corosync.differing(without, whole) == {
+    assert corosync.compare_settings(without, whole) == {
         name: f"nothing at the next start, {whole[name]} now"
     }
-    assert corosync.differing(whole, without) == {
+    assert corosync.compare_settings(whole, without) == {
         name: f"{whole[name]} at the next start, nothing now"
     }
 
@@ -347,7 +358,7 @@ def test_an_option_that_one_of_the_two_lacks_is_listed(captured: Read, name: str
 def test_options_of_an_interface_and_users_count(captured: Read) -> None:
     lines = "totem.interface.0.mcastport (u16) = 5409\nuidgid.config.uid.33 (u8) = 1\n"
     changed = settings(captured, "totem.token ", f"{lines}totem.token ")
-    assert corosync.differing(changed, settings(captured)) == {
+    assert corosync.compare_settings(changed, settings(captured)) == {
         "totem.interface.0.mcastport": "5409 at the next start, nothing now",
         "uidgid.config.uid.33": "1 at the next start, nothing now",
     }
@@ -361,17 +372,24 @@ def test_a_rule_that_a_reload_changed_only_in_the_map(
 ) -> None:
     text, line = captured("cmap-conf.txt"), f"quorum.{option} (u8) = 1\n"
     without, with_rule = "Flags:            Quorate \n", f"Flags:            Quorate {flag} \n"
-    deleted = corosync.settings(text + with_rule), corosync.settings(text + without)
-    added = corosync.settings(text + line + without), corosync.settings(text + line + with_rule)
+    deleted = corosync.parse_settings(text + with_rule), corosync.parse_settings(text + without)
+    added = (
+        corosync.parse_settings(text + line + without),
+        corosync.parse_settings(text + line + with_rule),
+    )
     name = f"quorum.{option}"
-    assert corosync.differing(deleted[1], deleted[0]) == {name: "nothing at the next start, 1 now"}
-    assert corosync.differing(added[1], added[0]) == {name: "1 at the next start, nothing now"}
+    assert corosync.compare_settings(deleted[1], deleted[0]) == {
+        name: "nothing at the next start, 1 now"
+    }
+    assert corosync.compare_settings(added[1], added[0]) == {
+        name: "1 at the next start, nothing now"
+    }
 
 
 def test_a_cancelled_wait_for_all_is_no_difference(captured: Read) -> None:
     text = captured("cmap-conf.txt") + SOCKET.format(5405)
-    unblocked = corosync.settings(text + "quorum.cancel_wait_for_all (u8) = 0\n")
-    assert corosync.differing(settings(captured), unblocked) == {}
+    unblocked = corosync.parse_settings(text + "quorum.cancel_wait_for_all (u8) = 0\n")
+    assert corosync.compare_settings(settings(captured), unblocked) == {}
 
 
 def test_a_provider_that_a_reload_dropped_from_the_map_runs_on(captured: Read) -> None:
@@ -383,12 +401,14 @@ def test_a_provider_that_a_reload_dropped_from_the_map_runs_on(captured: Read) -
 
 def test_another_port_is_told_only_when_no_option_explains_it(captured: Read) -> None:
     now, text = settings(captured), captured("cmap-conf.txt")
-    other = corosync.settings(text + SOCKET.format(5409))
-    assert corosync.differing(other, now) == {
+    other = corosync.parse_settings(text + SOCKET.format(5409))
+    assert corosync.compare_settings(other, now) == {
         "UDP sockets": "192.168.100.10:5409 at the next start, 192.168.100.10:5405 now"
     }
     other["totem.token"] = "7000"
-    assert corosync.differing(other, now) == {"totem.token": "7000 at the next start, 1000 now"}
+    assert corosync.compare_settings(other, now) == {
+        "totem.token": "7000 at the next start, 1000 now"
+    }
 
 
 def test_ports_that_the_kernel_chose_are_all_the_same() -> None:
@@ -410,14 +430,14 @@ def test_a_corosync_without_a_membership_gives_no_answer() -> None:
     ],
 )
 def test_the_file_that_corosync_read_is_on_its_command_line(words: str, path: str) -> None:
-    assert corosync.file_read(Answers(0, words)) == path
+    assert corosync.find_config_path(Answers(0, words)) == path
 
 
 def test_unknown_sections_are_listed(captured: Read) -> None:
     text = captured("corosync.conf")
-    assert corosync.unknown_sections(text) == []
+    assert corosync.find_unknown_sections(text) == []
     old = (
         "service {\n  ver: 1\n}\nloging {\n}\ntotem {\n  logging {\n  }\n}\nquorum "
         "{\n  device {\n    net {\n    }\n  }\n}\n"
     )
-    assert corosync.unknown_sections(text + old) == ["loging", "service", "totem.logging"]
+    assert corosync.find_unknown_sections(text + old) == ["loging", "service", "totem.logging"]

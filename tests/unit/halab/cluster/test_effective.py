@@ -108,7 +108,7 @@ def test_a_meta_attribute_is_empty_if_nothing_sets_it() -> None:
 
 def test_the_timeouts_of_all_operations(captured: Read, cib: Element) -> None:
     node = Node(crm_simulate=captured("graph-first.xml"))
-    found = effective.timeouts(node, cib)
+    found = effective.compute_timeouts(node, cib)
     assert found["ClusterIP", "start"] == 240_000
     assert {name for name, _ in found} >= {"ClusterIP", "WebSite"}
 
@@ -162,15 +162,15 @@ class Scores(Node):
 def test_a_location_counts_if_it_changes_a_score(cib: Element) -> None:
     constraints = cib.find("./configuration/constraints")
     assert constraints is not None
-    assert effective.locations(Scores(), cib, "ClusterIP") == []
+    assert effective.find_effective_locations(Scores(), cib, "ClusterIP") == []
     etree.SubElement(constraints, "rsc_location", id="x")
-    assert effective.locations(Scores(), cib, "ClusterIP") == ["x"]
+    assert effective.find_effective_locations(Scores(), cib, "ClusterIP") == ["x"]
     etree.SubElement(constraints, "rsc_location", id="y")  # now all nodes are equal again
-    assert effective.locations(Scores(), cib, "ClusterIP") == []
+    assert effective.find_effective_locations(Scores(), cib, "ClusterIP") == []
 
 
 def test_a_node_that_the_status_does_not_know_can_start_resources(captured):
     cib = etree.fromstring(captured("cib.xml").encode())
     cib.find("status").clear()
-    (state,) = effective._at_first(cib, "pacemaker02").iter("node_state")
+    (state,) = effective._copy_for_fresh_start(cib, "pacemaker02").iter("node_state")
     assert (state.get("uname"), state.get("crmd")) == ("pacemaker02", "online")

@@ -87,18 +87,18 @@ class Fencer:
 
 def test_a_history_with_a_damaged_time_names_the_node() -> None:
     with pytest.raises(StudentError, match=r"the fencer answers on pacemaker01(?s:.*)'soon'"):
-        fencing.history(Fencer(HISTORY.replace("2026-11-25 08:05:10.979286Z", "soon")))
+        fencing.read_history(Fencer(HISTORY.replace("2026-11-25 08:05:10.979286Z", "soon")))
 
 
 def test_only_events_since_a_moment_are_in_the_history() -> None:
-    assert [e.target for e in fencing.history(Fencer(HISTORY), 1795593900)] == ["pacemaker02"]
-    assert len(fencing.history(Fencer(HISTORY))) == 2
+    assert [e.target for e in fencing.read_history(Fencer(HISTORY), 1795593900)] == ["pacemaker02"]
+    assert len(fencing.read_history(Fencer(HISTORY))) == 2
 
 
 def test_an_invalid_time_of_a_node_is_an_error() -> None:
-    assert fencing.clock(Fencer("1795593910.500000000\n")) == 1795593910.5
+    assert fencing.read_clock(Fencer("1795593910.500000000\n")) == 1795593910.5
     with pytest.raises(StudentError, match="the time of pacemaker01 in seconds"):
-        fencing.clock(Fencer("date: cannot read\n"))
+        fencing.read_clock(Fencer("date: cannot read\n"))
 
 
 def test_an_event_that_has_not_ended_is_later_than_any_other() -> None:
@@ -140,20 +140,20 @@ class Simulating:
 
 def test_what_the_cluster_would_do_with_a_lost_node() -> None:
     node = Simulating(FENCED)
-    assert fencing.planned(node, "pacemaker02") == "reboot"
-    assert fencing.planned(node, "pacemaker01") == ""
-    assert fencing.enabled(node)
+    assert fencing.predict_action(node, "pacemaker02") == "reboot"
+    assert fencing.predict_action(node, "pacemaker01") == ""
+    assert fencing.is_enabled(node)
 
 
 def test_a_cluster_that_would_not_fence() -> None:
-    assert not fencing.enabled(Simulating("<transition_graph/>"))
+    assert not fencing.is_enabled(Simulating("<transition_graph/>"))
 
 
 def test_a_configuration_that_pacemaker_refuses() -> None:
     with pytest.raises(StudentError, match="not valid"):
-        fencing.planned(Simulating(""), "pacemaker02")
+        fencing.predict_action(Simulating(""), "pacemaker02")
 
 
 def test_a_node_waits_longer_than_the_others_need_to_miss_it() -> None:
-    assert fencing.delay(1650, 1980) == 5
-    assert fencing.delay(3650, 4380) == 10
+    assert fencing.compute_boot_delay(1650, 1980) == 5
+    assert fencing.compute_boot_delay(3650, 4380) == 10

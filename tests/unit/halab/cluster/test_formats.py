@@ -33,7 +33,7 @@ def test_a_question_about_the_status_never_carries_the_parameter_action(action):
 
 
 def test_times_and_scores():
-    assert [pacemaker.milliseconds(one) for one in ("60seconds", "1.5mins")] == [60_000] * 2
+    assert [pacemaker.parse_duration(one) for one in ("60seconds", "1.5mins")] == [60_000] * 2
     assert (
         pacemaker.parse_score("2000000")
         == pacemaker.parse_score("+INFINITY")
@@ -42,13 +42,13 @@ def test_times_and_scores():
 
 
 def test_a_section_of_corosync_may_have_a_colon():
-    assert corosync.unknown_sections("totem: {\n}\ntotm: {\n}\n") == ["totm"]
-    assert corosync.unloaded_options("totem: {\ntoken: 1\n}", {"totem.token": "1"}) == []
+    assert corosync.find_unknown_sections("totem: {\n}\ntotm: {\n}\n") == ["totm"]
+    assert corosync.find_unloaded_options("totem: {\ntoken: 1\n}", {"totem.token": "1"}) == []
 
 
 def test_corosyncs_key_stays_secret():
-    assert "cr3t" not in str(corosync.differing({"totem.key": "s3cr3t"}, {}))
-    assert corosync.unloaded_options("totem {\nkey: s3cr3t\n}", {}) == []
+    assert "cr3t" not in str(corosync.compare_settings({"totem.key": "s3cr3t"}, {}))
+    assert corosync.find_unloaded_options("totem {\nkey: s3cr3t\n}", {}) == []
 
 
 def test_haproxy_uses_the_sections_of_the_site_only():
@@ -85,5 +85,7 @@ def test_apaches_rule_for_another_location_is_not_blamed():
 def test_a_packet_goes_through_the_chains(tool, change, certain):
     packet = dict(protocol="tcp", dport="1229", saddr="192.168.100.1", state="new", iif="eth0")
     rules = (CAPTURED / f"firewall-{tool}.txt").read_text()
-    assert [one.certain for one in firewall_rules.drops(rules, "input", packet | change)] == certain
-    assert firewall_rules.drops(rules, "output", packet | change) == []
+    assert [
+        one.certain for one in firewall_rules.find_drops(rules, "input", packet | change)
+    ] == certain
+    assert firewall_rules.find_drops(rules, "output", packet | change) == []

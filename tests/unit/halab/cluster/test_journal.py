@@ -125,7 +125,7 @@ def test_a_line_separator_in_a_message_does_not_end_the_line() -> None:
     text = line.encode().decode("unicode_escape")  # as journalctl writes it: unescaped
     assert "\u2028" in text
     assert [event.about for event in parse_journal(f"{text}\n{text}\n", "n")] == ["7", "7"]
-    assert journal.clock_step(text) == 0.0
+    assert journal.measure_clock_step(text) == 0.0
 
 
 def test_a_program_or_a_message_that_is_a_list_or_missing_is_no_event() -> None:
@@ -149,7 +149,7 @@ def test_a_node_that_does_not_answer_adds_no_events(captured: Read) -> None:
         SimpleNamespace(name="a", check_output=told),
         SimpleNamespace(name="b", check_output=silent),
     ]
-    found = journal.events(nodes, 0.0, -1.0)
+    found = journal.read_events(nodes, 0.0, -1.0)
     assert {event.node for event in found} == {"a"}
     assert found[0].at == pytest.approx(0.0, abs=0.1)
     assert isinstance(found[0], Event)
@@ -162,7 +162,7 @@ def test_a_step_of_a_nodes_clock_is_an_error(captured: Read, step: float) -> Non
     for entry in late:
         entry["__REALTIME_TIMESTAMP"] = str(int(entry["__REALTIME_TIMESTAMP"]) + int(step * 1e6))
     text = "\n".join([*lines[: len(lines) // 2], *map(json.dumps, late)])
-    assert journal.clock_step(text) == pytest.approx(abs(step), abs=0.01)
+    assert journal.measure_clock_step(text) == pytest.approx(abs(step), abs=0.01)
 
     def told(command: str, *_: object, **__: object) -> str:
         return "0" if command.startswith("date") else text
@@ -170,9 +170,9 @@ def test_a_step_of_a_nodes_clock_is_an_error(captured: Read, step: float) -> Non
     node: Any = SimpleNamespace(name="a", check_output=told)
     if step:
         with pytest.raises(ClockStepped, match="the wall clock of a was set"):
-            journal.events([node], 0.0)
+            journal.read_events([node], 0.0)
     else:
-        journal.events([node], 0.0)
+        journal.read_events([node], 0.0)
 
 
 @pytest.mark.parametrize(
@@ -189,4 +189,4 @@ def test_a_step_of_a_nodes_clock_is_an_error(captured: Read, step: float) -> Non
     ],
 )
 def test_a_journal_without_both_clocks_has_no_step(text: str) -> None:
-    assert journal.clock_step(text) == 0.0
+    assert journal.measure_clock_step(text) == 0.0

@@ -109,14 +109,14 @@ def test_any_other_output_is_an_error(text: str) -> None:
 )
 def test_xml_of_any_other_kind_is_an_error(text: str) -> None:
     with pytest.raises(StudentError, match="XML answer"):
-        pacemaker.result(text)
+        pacemaker.parse_result(text)
 
 
 def test_xml_may_declare_its_encoding_and_have_comments() -> None:
     text = (
         '<?xml version="1.0" encoding="UTF-8"?><pacemaker-result><!-- é --><a/></pacemaker-result>'
     )
-    assert [element.tag for element in pacemaker.result(text)] == ["a"]
+    assert [element.tag for element in pacemaker.parse_result(text)] == ["a"]
 
 
 def test_no_file_is_read_through_an_entity(tmp_path: Path) -> None:
@@ -152,17 +152,17 @@ def test_the_cib_that_is_no_xml_is_an_error() -> None:
 
 
 def test_properties_and_defaults_are_read_by_section(cib: pacemaker.Element) -> None:
-    assert pacemaker.nvpairs(cib, "crm_config")["stonith-enabled"] == "false"
-    assert pacemaker.nvpairs(cib, "rsc_defaults") == {"resource-stickiness": "100"}
-    assert pacemaker.nvpairs(cib, "op_defaults") == {"timeout": "240s"}
+    assert pacemaker.get_nvpairs(cib, "crm_config")["stonith-enabled"] == "false"
+    assert pacemaker.get_nvpairs(cib, "rsc_defaults") == {"resource-stickiness": "100"}
+    assert pacemaker.get_nvpairs(cib, "op_defaults") == {"timeout": "240s"}
 
 
 def test_a_section_that_is_not_there_is_empty(cib: pacemaker.Element) -> None:
-    assert pacemaker.nvpairs(cib, "tags") == {}
+    assert pacemaker.get_nvpairs(cib, "tags") == {}
 
 
 def test_constraints_have_their_type_and_attributes(cib: pacemaker.Element) -> None:
-    found = {c["id"]: c for c in pacemaker.constraints(cib)}
+    found = {c["id"]: c for c in pacemaker.list_constraints(cib)}
     assert set(found) == {"website-with-ip", "apache-after-ip", "cli-prefer-ClusterIP"}
     assert found["website-with-ip"] == {
         "type": "rsc_colocation",
@@ -180,7 +180,8 @@ def test_constraints_have_their_type_and_attributes(cib: pacemaker.Element) -> N
 
 def test_a_time_of_the_cib_is_read_in_any_unit() -> None:
     assert [
-        pacemaker.milliseconds(text) for text in ("240s", "4min", "240", "240000ms", "nothing", "")
+        pacemaker.parse_duration(text)
+        for text in ("240s", "4min", "240", "240000ms", "nothing", "")
     ] == [240_000] * 4 + [0, 0]
 
 
@@ -188,7 +189,7 @@ def test_a_time_of_the_cib_is_read_in_any_unit() -> None:
     "text", ["9" * 5000, "9" * 5000 + "min", f"PT{'9' * 5000}S", "٣", "1" * 19]
 )
 def test_a_time_that_is_too_large_for_pacemaker_counts_as_no_time(text: str) -> None:
-    assert pacemaker.milliseconds(text) == 0
+    assert pacemaker.parse_duration(text) == 0
 
 
 def test_a_resource_in_maintenance_is_unmanaged_and_a_standby_node_is_not_ready() -> None:
@@ -248,7 +249,7 @@ def test_resources_that_the_configuration_does_not_know_are_orphans_each_once(
 
 def test_the_digest_is_short_and_that_of_the_answer() -> None:
     digest = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08"
-    assert pacemaker.digest(Answers(f"{digest}  -\n")) == "9f86d081884c"
+    assert pacemaker.read_digest(Answers(f"{digest}  -\n")) == "9f86d081884c"
 
 
 def test_a_digest_that_cannot_be_read_names_the_node_and_the_reason() -> None:
@@ -257,7 +258,7 @@ def test_a_digest_that_cannot_be_read_names_the_node_and_the_reason() -> None:
         StudentError,
         match=r"can be read on pacemaker01(?s:.*)Could not connect(?s:.*)status pacemaker",
     ):
-        pacemaker.digest(
+        pacemaker.read_digest(
             Answers(
                 empty, "Could not connect to the CIB: Transport endpoint is not connected\n", 102
             )
@@ -331,7 +332,7 @@ def test_the_elected_dc_counts_if_the_cib_still_names_the_old_one(captured, look
                 self.answer = lookup
             return super().run(command, *args, timeout=timeout)
 
-    assert pacemaker.controller(AfterAPartition(captured("crm_mon.xml"), "")) == state
+    assert pacemaker.read_controller_state(AfterAPartition(captured("crm_mon.xml"), "")) == state
 
 
 def test_an_answer_without_a_controller_is_not_idle(captured: Read) -> None:
@@ -362,7 +363,7 @@ def test_without_pacemaker_nothing_is_idle(captured: Read) -> None:
 
 def test_a_time_may_be_written_as_iso_8601_writes_it() -> None:
     assert [
-        pacemaker.milliseconds(text) for text in ("PT4M", "PT240S", "P1DT1H", "30S", "PT", "P")
+        pacemaker.parse_duration(text) for text in ("PT4M", "PT240S", "P1DT1H", "30S", "PT", "P")
     ] == [
         240_000,
         240_000,
@@ -386,7 +387,7 @@ def test_a_time_may_be_written_as_iso_8601_writes_it() -> None:
     ],
 )
 def test_a_truth_value_has_many_forms(text: str, truth: bool) -> None:
-    assert pacemaker.truth(text) is truth
+    assert pacemaker.parse_boolean(text) is truth
 
 
 def test_two_entries_of_one_node_stay_two() -> None:

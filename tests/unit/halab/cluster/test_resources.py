@@ -14,14 +14,18 @@ CIB = """<cib><configuration><crm_config><cluster_property_set id="options">
 
 def test_each_kind_of_resource_resolves_to_its_primitives():
     cib = etree.fromstring(CIB)
-    assert resource_tree.members(cib, "Both") == resource_tree.members(cib, "Site") == ["IP", "Web"]
-    assert resource_tree.members(cib, "Web") == ["Web"]
-    assert resource_tree.members(cib, "Gone") == []
-    assert [one.get("id") for one in resource_tree.around(cib, "Web")] == ["Site", "Both"]
+    assert (
+        resource_tree.list_member_ids(cib, "Both")
+        == resource_tree.list_member_ids(cib, "Site")
+        == ["IP", "Web"]
+    )
+    assert resource_tree.list_member_ids(cib, "Web") == ["Web"]
+    assert resource_tree.list_member_ids(cib, "Gone") == []
+    assert [one.get("id") for one in resource_tree.list_parents(cib, "Web")] == ["Site", "Both"]
 
 
 def test_without_its_locations_an_opt_in_cluster_may_still_run_everything():
-    free = scheduler.unplaced(scheduler.unplaced(etree.fromstring(CIB)))
+    free = scheduler.copy_without_locations(scheduler.copy_without_locations(etree.fromstring(CIB)))
     assert free.xpath("//nvpair[@name='symmetric-cluster']/@value") == ["true"]
     ids = free.xpath("//configuration//@id")
     assert len(ids) == len(set(ids))
@@ -29,6 +33,6 @@ def test_without_its_locations_an_opt_in_cluster_may_still_run_everything():
 
 def test_a_group_is_stopped_and_forgotten_with_all_its_instances():
     cib = etree.fromstring(CIB)
-    stopped = scheduler.stopped(cib, "Site")
+    stopped = scheduler.copy_with_stopped(cib, "Site")
     assert stopped.xpath("//primitive[.//nvpair[@value='Stopped']]/@id") == ["IP", "Web"]
-    assert scheduler.never_started(cib, "Site").xpath("//lrm_resource/@id") == ["Other"]
+    assert scheduler.copy_without_history(cib, "Site").xpath("//lrm_resource/@id") == ["Other"]

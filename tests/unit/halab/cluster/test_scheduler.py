@@ -21,18 +21,18 @@ def transition(text: str) -> Transition:
 def test_a_failed_address_is_recovered_and_apache_with_it_in_order(captured: Read) -> None:
     found = transition(captured("graph-failure.xml"))
     assert len(found.operations) == 4
-    assert found.in_order(*IN_TURN)
-    assert not found.in_order(*reversed(IN_TURN))
+    assert found.is_in_order(*IN_TURN)
+    assert not found.is_in_order(*reversed(IN_TURN))
 
 
 def test_an_order_is_seen_over_steps_between(captured: Read) -> None:
     found = transition(captured("graph-failure.xml"))
-    assert found.in_order(("WebSite", "stop"), ("WebSite", "start"))
-    assert found.in_order(("WebSite", "stop"), ("ClusterIP", "start"))
+    assert found.is_in_order(("WebSite", "stop"), ("WebSite", "start"))
+    assert found.is_in_order(("WebSite", "stop"), ("ClusterIP", "start"))
 
 
 def test_operations_that_are_not_done_are_in_no_order(captured: Read) -> None:
-    assert not transition(captured("graph-alone.xml")).in_order(*IN_TURN)
+    assert not transition(captured("graph-alone.xml")).is_in_order(*IN_TURN)
 
 
 def test_without_constraints_a_stopped_address_stops_nothing_else(captured: Read) -> None:
@@ -121,36 +121,43 @@ def test_a_cib_without_locations_has_its_other_constraints_and_the_first_is_as_i
     cib: Element,
 ) -> None:
     before = etree.tostring(cib)
-    changed = scheduler.unplaced(cib)
+    changed = scheduler.copy_without_locations(cib)
     assert locations(cib) and not locations(changed)
     assert changed.find(".//rsc_colocation") is not None
     assert etree.tostring(cib) == before
 
 
 def test_only_on_bans_from_all_other_nodes(cib: Element) -> None:
-    changed = scheduler.only_on(scheduler.unplaced(cib), "ClusterIP", "pacemaker02")
+    changed = scheduler.only_on(scheduler.copy_without_locations(cib), "ClusterIP", "pacemaker02")
     assert locations(changed) == [("ClusterIP", "pacemaker01"), ("ClusterIP", "pacemaker03")]
 
 
 def test_stopped_is_a_set_that_goes_before_the_resources_own(cib: Element) -> None:
-    changed = scheduler.stopped(cib, "WebSite")
+    changed = scheduler.copy_with_stopped(cib, "WebSite")
     (added,) = changed.findall(".//meta_attributes[@score='INFINITY']/nvpair")
     assert (added.get("name"), added.get("value")) == ("target-role", "Stopped")
 
 
 def test_a_cib_without_sections_gets_those_that_it_needs() -> None:
-    changed = scheduler.liked(etree.fromstring("<cib/>"), "ClusterIP", "pacemaker02", 50)
+    changed = scheduler.copy_with_preference(
+        etree.fromstring("<cib/>"), "ClusterIP", "pacemaker02", 50
+    )
     assert locations(changed) == [("ClusterIP", "pacemaker02")]
-    assert locations(scheduler.unplaced(etree.fromstring("<cib/>"))) == []
+    assert locations(scheduler.copy_without_locations(etree.fromstring("<cib/>"))) == []
 
 
 def test_a_favourite_is_added(cib: Element) -> None:
-    changed = scheduler.liked(scheduler.unplaced(cib), "ClusterIP", "pacemaker02", 50)
+    changed = scheduler.copy_with_preference(
+        scheduler.copy_without_locations(cib), "ClusterIP", "pacemaker02", 50
+    )
     assert locations(changed) == [("ClusterIP", "pacemaker02")]
 
 
 def test_a_partition_without_quorum(cib: Element) -> None:
-    assert (cib.get("have-quorum"), scheduler.without_quorum(cib).get("have-quorum")) == ("1", "0")
+    assert (cib.get("have-quorum"), scheduler.copy_without_quorum(cib).get("have-quorum")) == (
+        "1",
+        "0",
+    )
 
 
 def test_a_clean_up_leaves_no_last_failure_in_a_forgetful_cib() -> None:
@@ -161,7 +168,7 @@ def test_a_clean_up_leaves_no_last_failure_in_a_forgetful_cib() -> None:
     cib = etree.fromstring(
         f"<cib><status><lrm_resource id='WebSite'>{history}</lrm_resource></status></cib>"
     )
-    kept = [op.get("id") for op in scheduler.without_failures(cib).iter("lrm_rsc_op")]
+    kept = [op.get("id") for op in scheduler.copy_without_failures(cib).iter("lrm_rsc_op")]
     assert kept == ["WebSite_last_0", "WebSite_monitor_5000"]
     assert len(list(cib.iter("lrm_rsc_op"))) == 3
 

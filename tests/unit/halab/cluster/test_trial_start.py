@@ -26,10 +26,10 @@ FILE = "halab-trial-7.service: Failed to load environment files: No such file or
     ],
 )
 def test_the_first_error_is_the_cause(messages: str, cause: str) -> None:
-    assert trial_start.cause(messages) == cause
+    assert trial_start.find_first_error(messages) == cause
 
 
 @PROPERTY
 @given(damaged("Jan 01 notice  [MAIN  ] Corosync starting\nJan 01 error   [MAIN  ] no interface\n"))
 def test_any_messages_have_a_cause(messages: str) -> None:
-    assert trial_start.cause(messages)
+    assert trial_start.find_first_error(messages)

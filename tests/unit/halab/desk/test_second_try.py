@@ -35,7 +35,7 @@ def cell(configuration, tmp_path, monkeypatch):
     monkeypatch.setattr(second_try, "NOTES_FOLDER", tmp_path / "notes")
     monkeypatch.setattr(cib_edits, "read", lambda node: deepcopy(configuration))
     monkeypatch.setattr(cib_edits, "write", write)
-    monkeypatch.setattr(cib_edits, "keep", lambda node, kept: "a file")
+    monkeypatch.setattr(cib_edits, "save_backup", lambda node, kept: "a file")
     monkeypatch.setattr(second_try, "_wait_until_gone", lambda lab, resources: None)
     lab = SimpleNamespace(nodes=[ThisMachine()])
     return lambda name, keep=False: second_try._begin_cib_try(lab, exercises.find(name), list, keep)
@@ -100,9 +100,9 @@ def test_what_a_try_has_deleted_comes_back(cell, configuration):
     before = deepcopy(configuration)
     with cell("favourite"):
         cib_edits.remove(configuration, ["ClusterIP"])
-    assert len(cib_edits.changed(before, configuration)) >= 3
+    assert len(cib_edits.list_changed(before, configuration)) >= 3
     with cell("favourite"):
-        assert not cib_edits.changed(before, configuration)
+        assert not cib_edits.list_changed(before, configuration)
 
 
 def test_a_damaged_note_takes_nothing_back(cell, configuration, tmp_path):
@@ -123,7 +123,7 @@ def test_the_other_members_of_a_group_stay_and_return(configuration, name, left)
     before = deepcopy(configuration)
     cib_edits.remove(configuration, [name])
     assert resources.xpath("*/@id") == left
-    cib_edits.take_back(configuration, before, deepcopy(configuration))
+    cib_edits.undo_change(configuration, before, deepcopy(configuration))
     assert resources.xpath("*/@id | */primitive/@id") == ["both", "ClusterIP", "WebSite"]
 
 
@@ -228,9 +228,9 @@ def test_a_cell_that_continues_a_try_keeps_its_settings(cell, configuration, kee
     with cell("website"):
         etree.SubElement(configuration.find("op_defaults/*"), "nvpair", id="new", value="1")
     with cell("website", keep):
-        assert ("new" in cib_edits.objects(configuration)) == keep
+        assert ("new" in cib_edits.index_objects(configuration)) == keep
     with cell("website"):
-        assert "new" not in cib_edits.objects(configuration)
+        assert "new" not in cib_edits.index_objects(configuration)
 
 
 def test_a_folder_is_put_back_with_its_links(attempt, tmp_path):
@@ -256,8 +256,8 @@ def test_a_set_goes_and_returns_with_its_last_value(configuration):
     before = deepcopy(configuration)
     cib_edits.remove(configuration, configuration.xpath("op_defaults//nvpair/@id"))
     assert not configuration.xpath("op_defaults/*")
-    cib_edits.take_back(configuration, before, deepcopy(configuration))
-    assert not cib_edits.changed(before, configuration)
+    cib_edits.undo_change(configuration, before, deepcopy(configuration))
+    assert not cib_edits.list_changed(before, configuration)
 
 
 def test_an_old_group_takes_no_member_from_a_later_one(configuration):
@@ -266,7 +266,7 @@ def test_an_old_group_takes_no_member_from_a_later_one(configuration):
     etree.SubElement(resources, "group", id="old").extend(members)
     old = deepcopy(configuration).find("resources/group")
     resources[0].set("id", "later")
-    cib_edits.put_back(configuration, old)
+    cib_edits.restore_object(configuration, old)
     assert resources.xpath("*/@id | */primitive/@id") == ["later", "ClusterIP", "WebSite"]
 
 
@@ -293,13 +293,13 @@ def test_a_clone_that_crmsh_has_only_sorted_is_no_later_work():
     meta = (
         "<meta_attributes id='m'><nvpair id='i' name='interleave' value='true'/></meta_attributes>"
     )
-    assert cib_edits.changed(clone(web, meta), clone(meta, web)) == []
-    assert cib_edits.changed(clone(web, meta), clone(web)) == ["WebClone"]
+    assert cib_edits.list_changed(clone(web, meta), clone(meta, web)) == []
+    assert cib_edits.list_changed(clone(web, meta), clone(web)) == ["WebClone"]
 
 
 def test_an_edit_is_saved_before_its_resource_goes(cell, configuration, capsys, monkeypatch):
     saved = []
-    monkeypatch.setattr(cib_edits, "keep", lambda _, kept: saved.append(kept) or "a file")
+    monkeypatch.setattr(cib_edits, "save_backup", lambda _, kept: saved.append(kept) or "a file")
     website = deepcopy(configuration.find(".//primitive[@id='WebSite']"))
     with cell("website"):
         configuration.find("resources").append(website)

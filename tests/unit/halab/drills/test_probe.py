@@ -109,7 +109,7 @@ def ended(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Probe:
 def test_journals_are_not_read_after_a_step_of_the_clock(
     ended: Probe, settings: Settings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(ended._clock_watch, "_before", 0.0)
+    monkeypatch.setattr(ended._clock_watch, "_initial_offset", 0.0)
     with pytest.raises(ClockStepped):
         ended.read_journals(Lab(settings)[1])
 

@@ -88,7 +88,7 @@ def test_a_fault_explains_only_its_own_effects(fault, task, node, passes):
 
 
 def test_failed_actions_come_from_crm_mon(captured):
-    (action,) = side_effects.parse_failures(pacemaker.result(captured("crm_mon-failure.xml")))
+    (action,) = side_effects.parse_failures(pacemaker.parse_result(captured("crm_mon-failure.xml")))
     assert str(action) == "the start of Broken on pacemaker02"
     assert action.result.lower() == "not configured: [findif] failed"
 

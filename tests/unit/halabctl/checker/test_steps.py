@@ -22,7 +22,7 @@ from halab.core import progress_events
 
 def test_crash():
     """A crash is survived"""
-    progress_events.say("crashing {node}")
+    progress_events.report_step("crashing {node}")
 
 def test_quorum():
     """All have quorum"""
@@ -33,8 +33,8 @@ from halab.core import progress_events
 from halabctl.checker import service
 
 def work():
-    progress_events.say("crashing pacemaker01")
-    progress_events.tell(progress_events.Step("verdict", "failed: the cause", of_check=True))
+    progress_events.report_step("crashing pacemaker01")
+    progress_events.publish(progress_events.Step("verdict", "failed: the cause", of_check=True))
     return "done"
 
 service.serve(lambda: service.make_answer(work), {options})

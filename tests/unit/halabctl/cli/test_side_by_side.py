@@ -56,7 +56,9 @@ LATER = chapter_choice.select_range("08", "13")
 @pytest.fixture
 def prepare(settings, about, tmp_path, monkeypatch):
     for module in (side_by_side, other_labs):
-        monkeypatch.setattr(module, "python", lambda _, *argv: [sys.executable, "-c", HALAB, *argv])
+        monkeypatch.setattr(
+            module, "build_python_command", lambda _, *argv: [sys.executable, "-c", HALAB, *argv]
+        )
     monkeypatch.setattr(side_by_side, "as_owner", nullcontext)
     (tmp_path / "run").mkdir()
 

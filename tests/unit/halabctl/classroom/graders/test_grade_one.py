@@ -64,7 +64,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
         return []
 
     monkeypatch.setattr(grading_lab, "build_python_command", command)
-    monkeypatch.setattr(grading_lab.other_labs, "python", command)
+    monkeypatch.setattr(grading_lab.other_labs, "build_python_command", command)
     monkeypatch.setattr(grading_lab.Host, "command_inside", lambda host, *argv, as_root: [*argv])
     monkeypatch.setattr(grading_lab.cgroups, "enter", lambda lab: None)
     monkeypatch.setattr(grade_one.sandbox, "mount_scratch", nullcontext)
