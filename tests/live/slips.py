@@ -76,7 +76,7 @@ def make_hand_ins():
     found["slip-Website-throughout"] = HandIn(apache, answers, {"website"})
     # The last answer passes its own check, and leaves something that the chapter's end finds.
     last = exercises.find("favourite")
-    answer = f"{last.solution}\ncrm configure property maintenance-mode=true"
+    answer = f"{last.solution}\necho up ip addr add $VIP/24 dev eth0 >> /etc/network/interfaces"
     found["fails-at-the-end"] = HandIn(last.chapter, {last.name: answer}, loses_at_the_end=True)
     for chapter in FIRST_HALF:
         found[f"solved-{chapter[:2]}"] = HandIn(chapter)
