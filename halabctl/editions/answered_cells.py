@@ -14,6 +14,9 @@ from halabctl.editions import cell_matching
 from halabctl.editions.merging import Stamp
 from halabctl.migrations import notebooks
 
+#: A line that is no work of the student's: a check, a look at the solution, or our stub.
+NO_WORK_LINE = re.compile(rf"(?m)^(halab\.(check|points|solution)\(.*|{chapters.MISSING})")
+
 
 @dataclass(frozen=True)
 class Answers:
@@ -37,18 +40,20 @@ def of(notebook: NotebookNode, chapter: str, variant: Variant) -> Answers:
     """Look at a copy of a chapter. This gives the nodes in its code their usual names."""
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
     given = untouched(notebook, chapter, variant.node_name)
-    for cell in code if variant != Variant() else ():
-        cell.source = restore_default_names(cell.source, variant.node_name)
+    if variant != Variant():
+        for cell in code:
+            cell.source = restore_default_names(cell.source, variant.node_name)
     cells = [(name, cell) for cell in notebook.cells if (name := _exercise(cell, chapter))]
     answered = {name for name, cell in cells if is_answer(cell.source, _named(name, chapter))}
     own = own_texts(code, chapter) - given
     if own and not answered >= set(find_places(chapter).values()):
         answered |= _answered_beside(notebook, chapter, own)
     practices = {one.name for one in _exercises(chapter).values() if one.kind == "practice"}
-    answered -= practices  # or they could decide which copy counts
+    answered -= practices  # they give no points, so they must not decide which copy counts
     blank = [name for name in dict(cells) if name not in answered | practices]
     elsewhere = bool(own - {cell.source for _, cell in cells})
-    ours = 2 * sum(exercises.BEGIN in cell.source for _, cell in cells) > len(cells)
+    solved_cells = [cell for _, cell in cells if exercises.BEGIN in cell.source]
+    ours = len(solved_cells) > len(cells) / 2
     return Answers(answered, blank, own, elsewhere, ours)
 
 
@@ -60,9 +65,8 @@ def untouched(notebook: NotebookNode, chapter: str, node_name: str) -> set[str]:
     for cell in notebook.cells:
         if cell.cell_type == "code":
             usual = restore_default_names(cell.source, node_name)
-            if text_digest(cell.source) in stamped or text_digest(
-                usual
-            ) in notebooks.collect_released_digests(chapter):
+            is_stamped = text_digest(cell.source) in stamped
+            if is_stamped or text_digest(usual) in notebooks.collect_released_digests(chapter):
                 found.add(usual)
     return found
 
@@ -72,9 +76,7 @@ def own_texts(code: list[NotebookNode], chapter: str) -> set[str]:
     given = {text for text, _ in cell_matching.marks_of(chapter)}
     found = set()
     for cell in code:
-        work = re.sub(
-            rf"(?m)^(halab\.(check|points|solution)\(.*|{chapters.MISSING})", "", cell.source
-        )
+        work = NO_WORK_LINE.sub("", cell.source)
         guess = "halab.predict(" in cell.source
         is_own = is_answer(work, _named(_exercise(cell, chapter), chapter))
         if is_own and not (cell.source.strip() in given or guess):
@@ -88,7 +90,9 @@ def _answered_beside(notebook: NotebookNode, chapter: str, own: set[str]) -> set
     texts, added = cell_matching.match_cells(notebook.cells, release)
     found = set()
     for id, name in find_places(chapter).items():
-        sources = added[id] + ([texts.get(id, "")] if id in _exercises(chapter) else [])
+        sources = list(added[id])
+        if id in _exercises(chapter):
+            sources.append(texts.get(id, ""))
         if any(source in own and is_answer(source, _named(name, chapter)) for source in sources):
             found.add(name)
     return found
@@ -122,10 +126,8 @@ def _named(name: str, chapter: str) -> exercises.Exercise | None:
 @cache
 def _by_grade_id(chapter: str) -> dict[str, str]:
     """nbgrader's name of a cell -> its exercise. In a teacher's chapter, the two may differ."""
-    known, cells = (
-        _exercises(chapter),
-        cell_matching.released_copy(chapter, Variant().node_name).cells,
-    )
+    known = _exercises(chapter)
+    cells = cell_matching.released_copy(chapter, Variant().node_name).cells
     return {cell_matching.grade_id(cell): known[cell.id].name for cell in cells if cell.id in known}
 
 

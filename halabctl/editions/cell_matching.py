@@ -56,38 +56,50 @@ def match_cells(
     A cell's name, id or text identifies it. If none of them is known, the cell takes the place of
     the release's next cell, provided that the student's notebook lacks that one.
     """
-    texts = Counter(cell.source.strip() for cell in release)
-    known: dict[str, int] = {}
-    for number, cell in enumerate(release):
-        known |= {key: number for key in keys_of(cell) if texts[key] < 2}  # others tell nothing
-    places = [look_up(known, cell) for cell in handed_in]
-    counts = Counter(places)
-    for number, (cell, place) in enumerate(zip(handed_in, places, strict=True)):
-        copied = place is not None and is_locked(release[place]) and counts[place] > 1
-        if copied and cell.cell_type == "code" and not is_check_cell(cell):
-            places[number] = None  # a duplicate of a check, with other code in it
+    places = _find_places(handed_in, release)
     in_order = _in_order(places, len(release))
-    stayed = {places[k] for k in in_order if not is_exercise(release[places[k] or 0])}
+    # The given cells that are still where they were. A second cell like one of them is a copy.
+    unmoved = {places[index] for index in in_order if not is_exercise(release[places[index] or 0])}
     missing = set(range(len(release))) - set(places)
-    own: dict[str, str] = {}
+    texts: dict[str, str] = {}
     added: dict[str, list[str]] = defaultdict(list)
-    last = 0
-    for number, (cell, place) in enumerate(zip(handed_in, places, strict=True)):
+    last_place = 0
+    for index, (cell, place) in enumerate(zip(handed_in, places, strict=True)):
         if place is None and is_locked(cell) and is_check_cell(cell):
             continue  # a check that only an earlier release had
-        free = place is None and last + 1 in missing and _replaces(cell, release[last + 1])
-        below = [one.source for one in handed_in[number + 1 : number + 2]]
-        if free and (below != [release[last + 1].source] or below == [cell.source]):
-            place = last = last + 1
-            missing.remove(place)
-        is_copy = place in stayed and number not in in_order  # it runs where the student put it
-        if place is not None and release[place].id not in own and not is_copy:
-            own[release[place].id] = cell.source
+        if place is None and last_place + 1 in missing:
+            original = release[last_place + 1]
+            next_source = handed_in[index + 1].source if index + 1 < len(handed_in) else None
+            # If the cell below has the original's text, this one was inserted above it.
+            is_inserted = next_source == original.source and next_source != cell.source
+            if _replaces(cell, original) and not is_inserted:
+                place = last_place = last_place + 1
+                missing.remove(place)
+        is_copy = place in unmoved and index not in in_order  # it runs where the student put it
+        if place is not None and release[place].id not in texts and not is_copy:
+            texts[release[place].id] = cell.source
         elif cell.cell_type == "code" and (place is None or not is_locked(release[place])):
-            added[release[last].id].append(cell.source)
-        if place is not None and number in in_order:
-            last = place
-    return own, added
+            added[release[last_place].id].append(cell.source)
+        if place is not None and index in in_order:
+            last_place = place
+    return texts, added
+
+
+def _find_places(handed_in: list[NotebookNode], release: list[NotebookNode]) -> list[int | None]:
+    """Return, for each of the student's cells, its index in the release; None if it is unknown."""
+    text_counts = Counter(cell.source.strip() for cell in release)
+    index_by_key: dict[str, int] = {}
+    for index, cell in enumerate(release):
+        for key in keys_of(cell):
+            if text_counts[key] < 2:  # a text that several cells have identifies none
+                index_by_key[key] = index
+    places = [look_up(index_by_key, cell) for cell in handed_in]
+    place_counts = Counter(places)
+    for index, (cell, place) in enumerate(zip(handed_in, places, strict=True)):
+        is_duplicate = place is not None and is_locked(release[place]) and place_counts[place] > 1
+        if is_duplicate and cell.cell_type == "code" and not is_check_cell(cell):
+            places[index] = None  # a duplicate of a check, with other code in it
+    return places
 
 
 def _in_order(places: list[int | None], count: int) -> set[int]:

@@ -19,6 +19,7 @@ from halabctl.editions import maximum_points, needed_files, picture_files
 from halabctl.editions.maximum_points import Checks
 lazy from halabctl.checker import source_slips
 
+#: A call of halab that names a chapter, outside a comment: the function, and the chapter.
 CALL = re.compile(r"""(?m)^[^#\n]*halab\.(begin|tools|check|points)\(\s*["']([^"']+)["']""")
 
 
@@ -53,12 +54,15 @@ def examine(names: list[str]) -> None:
 
 def examine_teachers_checks(names: list[str], more: Path | None) -> None:
     """Like `examine_checks`, but save the time for chapters that have only our own checks."""
-    own = manifests.list_teacher_folders()
-    if own or more:
-        added = [name for name in names if more and runner.find_held_back_modules(name, more)]
-        examine_checks(
-            [n for n in names if n in added or runner.find_module(n).parent in own], more
-        )
+    teacher_folders = manifests.list_teacher_folders()
+    if not (teacher_folders or more):
+        return
+    with_teacher_checks = []
+    for name in names:
+        has_held_back = more and runner.find_held_back_modules(name, more)
+        if has_held_back or runner.find_module(name).parent in teacher_folders:
+            with_teacher_checks.append(name)
+    examine_checks(with_teacher_checks, more)
 
 
 def examine_checks(names: list[str], more: Path | None = None) -> None:
@@ -68,10 +72,11 @@ def examine_checks(names: list[str], more: Path | None = None) -> None:
     """
 
     def modules(chosen: list[str]) -> list[Path]:
-        held_back = [
-            path for name in chosen if more for path in runner.find_held_back_modules(name, more)
-        ]
-        return [*map(runner.find_module, chosen), *held_back]
+        paths = [runner.find_module(name) for name in chosen]
+        if more:
+            for name in chosen:
+                paths += runner.find_held_back_modules(name, more)
+        return paths
 
     slips = list(maximum_points.listed(modules(names)).slips)
     for folder in [*manifests.list_teacher_folders(), *([more.resolve()] if more else [])]:
@@ -110,9 +115,8 @@ def in_chapter(manifest: Manifest, checks: Checks) -> Iterator[str]:
 def in_cell(manifest: Manifest, cell: NotebookNode, names: list[str | None]) -> Iterator[str]:
     """The pictures, chapters and exercises that a cell names, and that do not exist."""
     if cell.cell_type == "markdown":
-        for picture in picture_files.named(
-            solution_markers.match_parts(*solution_markers.KINDS).sub("", cell.source)
-        ):
+        visible = solution_markers.match_parts(*solution_markers.KINDS).sub("", cell.source)
+        for picture in picture_files.named(visible):
             if slip := picture_files.slip(manifest.folder, picture):
                 text = f"the picture {picture} {slip}"
                 # No edition takes it along, but students may have it at that place.

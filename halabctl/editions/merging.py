@@ -22,6 +22,7 @@ from halab.course.chapters import MISSING
 from halab.course.notebook_file import text_digest
 from halabctl.migrations import notebooks
 
+#: The stub of an unanswered exercise: a comment, and the line that the student replaces.
 STUB = re.compile(rf"(?m)^[ \t]*#.*\n[ \t]*{MISSING}$")
 #: The metadata and the tags that say how a cell runs and is graded. All others are the student's.
 OUR_METADATA = ("halab", "nbgrader", "deletable", "editable", "magics_language")
@@ -29,6 +30,7 @@ OUR_TAGS = re.compile(
     r"(parameters|waits|raises-exception|changes-cluster|needs-previous|starts-over)$|nbval-"
     r"|for-students$"
 )
+#: The option `--watch` with its label.
 WATCH = re.compile(r""" --watch[ =]("[^"]*"|'[^']*'|\S+)""")
 #: A line with a magic or a shell command, and what IPython expands in it.
 MAGIC = re.compile(r"(?m)^([ \t]*(?:\w+ *= *)?)(?:%%?[a-z]|!(?!=)).*")
@@ -92,7 +94,8 @@ def merge(
     _carry_metadata(old, merged.notebook)
     places = {cell.id: cell for cell in merged.notebook.cells}
     added: dict[str | None, list[NotebookNode]] = {}
-    anchor, seen = None, set()
+    anchor = None  # the id of the new cell below which the student's own cells go
+    seen = set()
     for number, cell in enumerate(deepcopy(old.cells)):
         name = cell.id
         if name in stamp.cells and name not in seen:
@@ -129,9 +132,8 @@ def _carry_metadata(old: NotebookNode, new: NotebookNode) -> None:
 def _gives_no_points(cell: NotebookNode) -> bool:
     """True for a prediction, and for an optional exercise."""
     about = cell.metadata.get("halab")
-    return "halab.predict(" in cell.source or bool(
-        isinstance(about, dict) and about.get("optional")
-    )
+    is_optional = isinstance(about, dict) and bool(about.get("optional"))
+    return is_optional or "halab.predict(" in cell.source
 
 
 def _carry(
@@ -152,14 +154,14 @@ def _carry(
         if pictures and place.cell_type != "code":
             place.attachments = place.get("attachments", {}) | pictures
     elif as_stamped(cell, stamp):
-        pass
+        pass  # the student has not changed the cell, so our new text stands
     elif place is not None and as_stamped(place, stamp):
         _take(place, cell, cell.source)  # we have not changed this cell
         merged.carried += 1
     elif cell.cell_type != "code" or (
         not exercise and (place is None or place.cell_type != "code")
     ):
-        return False
+        return False  # an edited text, or edited code that has no place any more
     elif not exercise and place is not None:
         _take(place, cell, cell.source)  # a given cell that the student has edited
         merged.carried += 1
@@ -188,7 +190,9 @@ def as_stamped(cell: NotebookNode, stamp: Stamp) -> bool:
 
 def _own_metadata(cell: NotebookNode) -> NotebookNode:
     """What the student has set on one of our cells: own tags, folded output, and the like."""
-    own = NotebookNode({k: v for k, v in cell.metadata.items() if k not in OUR_METADATA})
+    own = NotebookNode(
+        {key: value for key, value in cell.metadata.items() if key not in OUR_METADATA}
+    )
     if tags := [tag for tag in own.pop("tags", []) if not OUR_TAGS.match(tag)]:
         own.tags = tags
     return own
@@ -247,7 +251,9 @@ def _language(source: str) -> str:
 def _find_lost_names(old: NotebookNode, merged: Merged, solutions: dict[str, str]) -> None:
     """Keep the old imports that the student's cells need. Report other names that are gone."""
     code = [cell for cell in merged.notebook.cells if cell.cell_type == "code"]
-    solved = [solutions.get(c.id, "") if MISSING in c.source else c.source for c in code]
+    solved = [
+        solutions.get(cell.id, "") if MISSING in cell.source else cell.source for cell in code
+    ]
     undefined = _undefined(solved)
     before = [cell.source for cell in old.cells if cell.cell_type == "code"]
     imports = _imports(before)
@@ -258,7 +264,8 @@ def _find_lost_names(old: NotebookNode, merged: Merged, solutions: dict[str, str
                 undefined.remove(name)
     # Names that the old copy lacked, too, are mistakes or open exercises.
     lost = undefined - _undefined(before)
-    lost &= notebooks.define_nodes(merged.notebook, lost | _too_early(solved) - _too_early(before))
+    newly_too_early = _too_early(solved) - _too_early(before)
+    lost &= notebooks.define_nodes(merged.notebook, lost | newly_too_early)
     if lost:
         merged.problems.append(f"the new chapter would lack {_listed(lost)}")
 
@@ -277,6 +284,7 @@ def _used(notebook: NotebookNode) -> set[str]:
         if isinstance(node, ast.Import | ast.ImportFrom):
             for alias in node.names:
                 path = f"{getattr(node, 'module', '')}.{alias.name}".strip(".")
+                # `a.b.c` counts as `a`, `a.b` and `a.b.c`.
                 found.update(accumulate(path.split("."), "{}.{}".format))
         elif isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name):
             found.add(f"{node.value.id}.{node.attr}")

@@ -95,10 +95,8 @@ def read(path: Path, chapter: str, changed: float, size: int) -> Saved | None:
     for number, cell in enumerate(notebook.cells):
         cell.setdefault("id", f"without-id-{number}")
     variant = Variant.from_notebook(notebook)
-    if (
-        cell_matching.shares_of(notebook, variant.node_name, [chapter])[chapter]
-        < cell_matching.SHARE
-    ):
+    shares = cell_matching.shares_of(notebook, variant.node_name, [chapter])
+    if shares[chapter] < cell_matching.SHARE:
         return None
     texts = {cell.source.strip() for cell in notebook.cells}
     checked = {found[1] for found in map(cell_matching.CHECK.fullmatch, texts) if found}

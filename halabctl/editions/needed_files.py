@@ -21,8 +21,9 @@ LINKS = (
     re.compile(rf"(?m)^ *\[[^\]^]+\]:\s*{picture_files.TARGET}(?= *$| +[\"'(])"),
     re.compile(r"""(?i)<\w[^>]*?\s(?:href|src|data)\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s>]+))"""),
 )
-#: A text in quotes, or a word with a dot or a slash in it.
-QUOTED, WORD = re.compile(r"""["']([^"'\n]+)["']"""), re.compile(r"[\w*./-]*[./][\w*./-]*\w")
+#: A path in code may be a text in quotes, or a word with a dot or a slash in it.
+QUOTED = re.compile(r"""["']([^"'\n]+)["']""")
+WORD = re.compile(r"[\w*./-]*[./][\w*./-]*\w")
 #: Python that reads a file.
 READS = re.compile(r"""\b(?:open|read_\w+)\(\s*["']([\w./ -]+)["']\s*(?:\)|,\s*(?:"r|'r|enc))""")
 
@@ -30,9 +31,8 @@ READS = re.compile(r"""\b(?:open|read_\w+)\(\s*["']([\w./ -]+)["']\s*(?:\)|,\s*(
 def slips(manifest: Manifest, cell: NotebookNode, code: str) -> Iterator[Harmless]:
     """A warning for each file that this cell needs and students lack. `code`: of all cells."""
     if cell.cell_type == "markdown":
-        for path in linked(
-            solution_markers.match_parts(*solution_markers.KINDS).sub("", cell.source)
-        ):
+        visible = solution_markers.match_parts(*solution_markers.KINDS).sub("", cell.source)
+        for path in linked(visible):
             if path not in pages():
                 yield Harmless(
                     f"the link to {path} leads nowhere in an edition; copy that file into the "
@@ -64,7 +64,8 @@ def linked(text: str) -> list[str]:
     for form in LINKS:
         for groups in form.findall(text):
             path = unquote(re.split("[?#]", "".join(groups))[0])
-            if path and not re.match(r"(?i)[a-z][a-z0-9+.-]*:|/", path):
+            is_url_or_absolute = re.match(r"(?i)[a-z][a-z0-9+.-]*:|/", path)
+            if path and not is_url_or_absolute:
                 found.add(os.path.normpath(path))
     return sorted(found - set(picture_files.named(text)))
 
@@ -72,6 +73,7 @@ def linked(text: str) -> list[str]:
 def opened(manifest: Manifest, source: str, code: str) -> list[str]:
     """The relative paths in a code cell that are in the teacher's folder, or that it only reads."""
     source = re.sub(r"(?m)^\s*#.*", "", source)
+    # If the chapter names a path only once, none of its cells writes that file.
     found = {path for path in READS.findall(source) if code.count(path) == 1}
     for path in QUOTED.findall(source) + WORD.findall(source):
         with suppress(ValueError):  # no file has this name

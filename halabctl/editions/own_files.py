@@ -89,7 +89,8 @@ def marked_lines(content: bytes) -> dict[int, str]:
         edge = solution_markers.parse_marker(line)
         if inside or edge or any(form.search(line) for form in forms):
             found[number] = line
-        inside = edge[0] == "BEGIN" if edge else inside
+        if edge:
+            inside = edge[0] == "BEGIN"
     return found
 
 
@@ -104,7 +105,8 @@ def refuse_markers(path: Path, content: bytes) -> None:
             if ast.dump(one) in kept:
                 shown.update(range(one.lineno, (one.end_lineno or 0) + 1))
         lines = {number: line for number, line in lines.items() if number in shown}
-    for number, line in lines.items():
+    if lines:
+        number, line = next(iter(lines.items()))
         raise UsageError(
             f"students need {path}, but line {number} is marked as a solution: {line.strip()[:60]}",
             fix="keep solutions in the notebook, or in the function `solutions`",
@@ -144,6 +146,7 @@ def without_solutions(content: bytes, asked: set[str]) -> bytes:
     `asked` are the names that the notebook and other modules may use.
     """
     module = ast.parse(decode_source(content))
+    # `secret` has the names that `solutions` uses. A statement that defines any other is public.
     secret = used_by({"solutions"}, module.body)
     public = [one for one in module.body if not defined(one) or defined(one) - secret]
     imported = set()
@@ -157,6 +160,7 @@ def without_solutions(content: bytes, asked: set[str]) -> bytes:
             raise ValueError(f"line {one.lineno} mixes `solutions` with other code")
     if not any("solutions" in defined(one) for one in module.body):
         return content
+    # Keep the public statements, and all that they, the notebook or other modules need.
     needed = {name for one in public for name in mentioned(one)}
     others = [one for one in module.body if "solutions" not in defined(one)]
     needed = used_by(needed | asked, others)

@@ -1,9 +1,10 @@
 """The pcs commands that do the same as the `crm` commands of the chapters.
 
-The manifest of the chapter that first uses a form of a command has it. A word in capitals stands for
-any word, or for those in `pcs_names`; if it ends with …, it stands for several. The book shows the
-pcs commands of a cell in a tab. A student's notebook shows them in a fold below the cell: a section
-that opens with a click. The page "crm and pcs" lists all forms.
+A *form* is a pattern for a crm command, and stands in the manifest of the chapter that first uses
+it. A word in capitals is a placeholder for any word, or for those in `pcs_names`; if it ends with
+…, it stands for several. The book shows the pcs commands of a cell in a tab. A student's notebook
+shows them in a fold below the cell, which opens with a click. The page "crm and pcs" lists all
+forms.
 """
 
 import re

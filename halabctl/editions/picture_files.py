@@ -17,8 +17,9 @@ from halabctl.file_trees import make_folder
 SUFFIXES = (".svg", ".png", ".apng", ".jpg", ".jpeg", ".gif", ".webp", ".avif", ".bmp", ".ico")
 #: Code and comments show no picture.
 QUOTED = re.compile(r"(?s)(`+|~~~).+?\1|<!--.*?-->")
-#: The forms of a picture (CommonMark, "Images"), and of HTML's.
+#: The target of a link or a picture in Markdown, with or without angle brackets.
 TARGET = r"(?:<([^>\n]+)>|((?:[^\s()]|\([^\s()]*\))+))"
+#: The forms of a picture: `![text](target)`, `![text][label]` (CommonMark, "Images"), and `<img>`.
 INLINE = re.compile(rf"!\[(?:[^\[\]]|\[[^\]]*\])*\]\(\s*{TARGET}")
 REFERENCE = re.compile(r"!\[([^\]]*)\](?:\[([^\]]*)\]|(?!\())")
 TAG = re.compile(r"""(?i)<img\b[^>]*?\ssrc\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s>]+))""")
@@ -58,7 +59,9 @@ def of(notebook: NotebookNode, chapter: str) -> dict[str, bytes]:
     """Path -> content of the pictures that this copy of a chapter shows."""
     folder, found = chapters.path(chapter).parent, {}
     for cell in notebook.cells:
-        for picture in named(cell.source) if cell.cell_type == "markdown" else ():
+        if cell.cell_type != "markdown":
+            continue
+        for picture in named(cell.source):
             if not slip(folder, picture):
                 found[picture] = (folder / picture).read_bytes()
     return found
@@ -67,7 +70,9 @@ def of(notebook: NotebookNode, chapter: str) -> dict[str, bytes]:
 def drop_attachments(cell: NotebookNode) -> None:
     """Remove the attachments of a cell with a solution, except those that students see."""
     text, secrets = solution_markers.match_parts(*solution_markers.KINDS).subn("", cell.source)
-    for name in list(cell.get("attachments", ())) if secrets else ():
+    if not secrets:
+        return
+    for name in list(cell.get("attachments", ())):
         if f"attachment:{unquote(name)}" not in unquote(html.unescape(text)):
             del cell.attachments[name]
 

@@ -48,7 +48,7 @@ def upgrade(copy: Path, fresh: NotebookNode, complete: NotebookNode) -> str:
     if Stamp.on(old) == Stamp.of(fresh):
         return ""
     solutions = solutions_in(complete)
-    # An offer has no chapter's name, so it gets the update even if it uses a name that is gone.
+    # The stem of `CHAPTER-new` names no chapter, so it is not tested for names that are gone.
     merged = merge(old, fresh, solutions, copy.stem)
     merged.notebook.metadata["halab"] = (
         old.metadata.get("halab", {}) | merged.notebook.metadata.halab
@@ -99,9 +99,8 @@ def _read(copy: Path) -> NotebookNode | None:
         old = nbformat.v4.to_notebook(found)
         for number, cell in enumerate(old.cells):
             cell.setdefault("id", f"without-id-{number}")
-        return (
-            old if VERSION.fullmatch(old.metadata.get("halab", {}).get("version", FIRST)) else None
-        )
+        version = old.metadata.get("halab", {}).get("version", FIRST)
+        return old if VERSION.fullmatch(version) else None
     except OSError, ValueError, TypeError, AttributeError, LookupError, RecursionError:
         return None
     except nbformat.ValidationError, AssertionError:  # nbformat asserts that versions are numbers
@@ -129,12 +128,13 @@ def _keep(copy: Path, version: str) -> Path:
     """Copy a file into the folder of its version, under a name that is free there."""
     folder = copy.parent / version
     make_folder(folder)
-    names = (copy.name if k == 1 else f"{copy.stem}.{k}.ipynb" for k in count(1))
     content = copy.read_bytes()
-    for kept in (folder / name for name in names):
+    for number in count(1):
+        kept = folder / (copy.name if number == 1 else f"{copy.stem}.{number}.ipynb")
         if not kept.exists():
             write_bytes(kept, content)
-        if kept.is_file() and kept.read_bytes() == content:  # also that of a try that failed later
+        # An earlier update that failed afterwards may have kept the same content already.
+        if kept.is_file() and kept.read_bytes() == content:
             break
     return kept
 
