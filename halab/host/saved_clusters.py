@@ -118,9 +118,12 @@ def practice(paths: LabPaths) -> Path:
 
 
 def before_practice(paths: LabPaths) -> int:
-    """The number of the cluster that comes back after the incidents; 0 if there is none."""
-    noted = _text(practice(paths))
-    return next((one.number for one in replaced(paths) if str(one.number) == noted), 0)
+    """Return the number of the kept cluster that comes back after the incidents, or 0."""
+    recorded_number = _text(practice(paths))
+    for kept in replaced(paths):
+        if str(kept.number) == recorded_number:
+            return kept.number
+    return 0
 
 
 def maker_mark(paths: LabPaths) -> Path:
