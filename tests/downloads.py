@@ -25,7 +25,7 @@ ROSTER = "id,first_name,last_name,email\n" + "".join(
 def untouched(chapter=ONE, edition=None):
     variant = Variant.for_student(edition) if edition else Variant()
     complete = student_edition.read(chapter, variant.node_name)
-    notebook = student_edition.student_chapter(complete, chapter)
+    notebook = student_edition.make_student_chapter(complete, chapter)
     notebook.metadata["halab"] |= variant.model_dump()
     return json.dumps(notebook)
 

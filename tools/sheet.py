@@ -86,7 +86,7 @@ def sections() -> dict[str, list[Row]]:
 
 def first_chapter(command: str) -> str:
     """Return the number of the first chapter that shows a command. Raises UsageError."""
-    words = [re.escape(word) for word in command.split() if not pcs.PLACE.fullmatch(word)]
+    words = [re.escape(word) for word in command.split() if not pcs.PLACEHOLDER.fullmatch(word)]
     pattern = re.compile(r"(?<![\w-])" + r"\s(?:[^`\n]*\s)?".join(words) + r"(?![\w-])")
     for number, text in texts().items():
         if not command.startswith("crm ") and pattern.search(text):
@@ -122,7 +122,7 @@ def _notes() -> list[str]:
     for record in manifests.read(NOTEBOOKS).values():
         folded = pcs.add_folds(nbformat.read(record.notebook, as_version=4))
         told += "".join(cell.source for cell in folded.cells)
-    return [f"- `{pair.crm}`: {pair.note}" for pair in pcs.pairs() if pair.note not in told]
+    return [f"- `{pair.crm}`: {pair.note}" for pair in pcs.read_pairs() if pair.note not in told]
 
 
 def _html(row: Row) -> str:

@@ -438,9 +438,9 @@ def student(
     Example: halab student ~/workbook
     """
     only = None if listed is None else chapter_choice.select_from_options(None, None, listed)
-    github = github or repository.origin()
+    github = github or repository.find_origin()
     if github and (roster or not course):
-        repository.name_and_ref(github)  # before the examination, which takes long
+        repository.split_name_and_ref(github)  # before the examination, which takes long
     elif pass_points:
         click.echo("warning: --pass-points has an effect only in an edition for GitHub", err=True)
     examination.examine(only or chapters.names())
@@ -454,7 +454,7 @@ def student(
         written, start = student_edition.write_course(folder, only), "nbgrader_config.py"
     else:
         staging.require_empty(folder)
-        with staging.staged(folder) as stage:
+        with staging.stage_in(folder) as stage:
             written, start = student_edition.write_student(stage, only=only), "README.md"
             repository.make(stage, github, pass_points, only)
     screen.print(f"{len(written)} files in {folder}; begin with {start}", markup=False)
@@ -478,7 +478,7 @@ def _write_editions(
     names = {results.folder_name(one.id): one.id for one in students}
     for name in names:
         staging.require_empty(folder / name)
-    with staging.staged(folder) as stage:
+    with staging.stage_in(folder) as stage:
         for name, id in names.items():
             student_edition.write_student(stage / name, Variant.for_student(id), only)
             repository.make(stage / name, github, pass_points, only)

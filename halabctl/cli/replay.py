@@ -93,7 +93,7 @@ def compared(outcome: Outcome, shown: dict[str, Chapter | None], packed: list[st
     for name in packed:
         own, part = shown.get(name), outcome.parts.get(name)
         new = graded.get(name, Chapter(name=name))
-        most = f" of {new.max_points or maximum_points.points(name):g}"
+        most = f" of {new.max_points or maximum_points.compute_for_chapter(name):g}"
         replayed = f"{new.points:g}{most}" if part and not part.error else "untested"
         table.append(f"{name:<{width}}{f'{own.points:g}{most}' if own else '–':<14}{replayed}")
         is_endless = bool(part and any(cell.timed_out for cell in part.failed_cells))

@@ -80,7 +80,7 @@ def submit(
     if out.suffix != ".zip":
         raise UsageError(f"--out {out} is no zip file", fix="end its name with .zip")
     try:
-        write(out, packed := submission.packed(manifest, notebooks))
+        write(out, packed := submission.pack(manifest, notebooks))
     except OSError as error:
         fix = "free some disk space, or name" if error.errno in DISK_FULL_ERRNOS else "name"
         message = f"cannot write {out}: {error.strerror}"
@@ -174,7 +174,7 @@ def _check(path: Path, packed: list[str], student: str, folder: Path) -> int:
             click.echo(text)
     click.echo(f"the same as a page: {page.absolute()}")
     worth = {one.name: one.max_points for one in graded}
-    most = sum(worth.get(name) or maximum_points.points(name) for name in packed)
+    most = sum(worth.get(name) or maximum_points.compute_for_chapter(name) for name in packed)
     click.echo(
         f"total: {sum(one.points for one in graded if one.name in packed):g} of {most:g} points"
     )

@@ -1,4 +1,4 @@
-"""Which exercises a student's notebook answers. The hand-in and the verdicts both ask here."""
+"""Find out which exercises a student's notebook answers, for hand-ins and for the first page."""
 
 import re
 from dataclasses import dataclass
@@ -39,103 +39,145 @@ class Answers:
 def of(notebook: NotebookNode, chapter: str, variant: Variant) -> Answers:
     """Look at a copy of a chapter. This gives the nodes in its code their usual names."""
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
-    given = untouched(notebook, chapter, variant.node_name)
+    untouched_texts = find_untouched_code(notebook, chapter, variant.node_name)
     if variant != Variant():
         for cell in code:
             cell.source = restore_default_names(cell.source, variant.node_name)
-    cells = [(name, cell) for cell in notebook.cells if (name := _exercise(cell, chapter))]
-    answered = {name for name, cell in cells if is_answer(cell.source, _named(name, chapter))}
-    own = own_texts(code, chapter) - given
-    if own and not answered >= set(find_places(chapter).values()):
-        answered |= _answered_beside(notebook, chapter, own)
-    practices = {one.name for one in _exercises(chapter).values() if one.kind == "practice"}
+    exercise_cells = [
+        (name, cell) for cell in notebook.cells if (name := _identify_exercise(cell, chapter))
+    ]
+    answered = {
+        name
+        for name, cell in exercise_cells
+        if is_answer(cell.source, _find_exercise(name, chapter))
+    }
+    student_texts = find_own_texts(code, chapter) - untouched_texts
+    if student_texts and not answered >= set(find_places(chapter).values()):
+        answered |= _find_answered_nearby(notebook, chapter, student_texts)
+    practices = {
+        exercise.name
+        for exercise in _map_exercises_by_cell(chapter).values()
+        if exercise.kind == "practice"
+    }
     answered -= practices  # they give no points, so they must not decide which copy counts
-    blank = [name for name in dict(cells) if name not in answered | practices]
-    elsewhere = bool(own - {cell.source for _, cell in cells})
-    solved_cells = [cell for _, cell in cells if exercises.BEGIN in cell.source]
-    ours = len(solved_cells) > len(cells) / 2
-    return Answers(answered, blank, own, elsewhere, ours)
+    blank = [name for name in dict(exercise_cells) if name not in answered | practices]
+    elsewhere = bool(student_texts - {cell.source for _, cell in exercise_cells})
+    solved_cells = [cell for _, cell in exercise_cells if exercises.BEGIN in cell.source]
+    ours = len(solved_cells) > len(exercise_cells) / 2
+    return Answers(answered, blank, student_texts, elsewhere, ours)
 
 
-def untouched(notebook: NotebookNode, chapter: str, node_name: str) -> set[str]:
+def find_untouched_code(notebook: NotebookNode, chapter: str, node_name: str) -> set[str]:
     """The code that is still as its edition had it, with the usual names for the nodes."""
-    stamp = Stamp.on(notebook)
-    stamped = set(stamp.cells.values()) if stamp else set()
-    found = set()
+    stamp = Stamp.read_from(notebook)
+    stamped_digests = set(stamp.cells.values()) if stamp else set()
+    texts = set()
     for cell in notebook.cells:
         if cell.cell_type == "code":
-            usual = restore_default_names(cell.source, node_name)
-            is_stamped = text_digest(cell.source) in stamped
-            if is_stamped or text_digest(usual) in notebooks.collect_released_digests(chapter):
-                found.add(usual)
-    return found
+            usual_text = restore_default_names(cell.source, node_name)
+            is_stamped = text_digest(cell.source) in stamped_digests
+            if is_stamped or text_digest(usual_text) in notebooks.collect_released_digests(chapter):
+                texts.add(usual_text)
+    return texts
 
 
-def own_texts(code: list[NotebookNode], chapter: str) -> set[str]:
+def find_own_texts(code: list[NotebookNode], chapter: str) -> set[str]:
     """The texts of the cells that the student wrote or changed, except guesses and checks."""
-    given = {text for text, _ in cell_matching.marks_of(chapter)}
-    found = set()
+    given_texts = {text for text, _ in cell_matching.list_texts_and_grade_ids(chapter)}
+    texts = set()
     for cell in code:
         work = NO_WORK_LINE.sub("", cell.source)
-        guess = "halab.predict(" in cell.source
-        is_own = is_answer(work, _named(_exercise(cell, chapter), chapter))
-        if is_own and not (cell.source.strip() in given or guess):
-            found.add(cell.source)
-    return found
+        is_prediction = "halab.predict(" in cell.source
+        is_own = is_answer(work, _find_exercise(_identify_exercise(cell, chapter), chapter))
+        if is_own and not (cell.source.strip() in given_texts or is_prediction):
+            texts.add(cell.source)
+    return texts
 
 
-def _answered_beside(notebook: NotebookNode, chapter: str, own: set[str]) -> set[str]:
-    """The exercises whose answer is in a cell that the student added, or made anew."""
-    release = cell_matching.released_copy(chapter, Variant().node_name).cells
+def _find_answered_nearby(
+    notebook: NotebookNode, chapter: str, student_texts: set[str]
+) -> set[str]:
+    """Return the exercises whose answer is in a cell that the student has added or made anew."""
+    release = cell_matching.make_released_copy(chapter, Variant().node_name).cells
     texts, added = cell_matching.match_cells(notebook.cells, release)
-    found = set()
-    for id, name in find_places(chapter).items():
-        sources = list(added[id])
-        if id in _exercises(chapter):
-            sources.append(texts.get(id, ""))
-        if any(source in own and is_answer(source, _named(name, chapter)) for source in sources):
-            found.add(name)
-    return found
+    names = set()
+    for cell_id, name in find_places(chapter).items():
+        sources = list(added[cell_id])
+        if cell_id in _map_exercises_by_cell(chapter):
+            sources.append(texts.get(cell_id, ""))
+        if any(
+            source in student_texts and is_answer(source, _find_exercise(name, chapter))
+            for source in sources
+        ):
+            names.add(name)
+    return names
 
 
 @cache
 def find_places(chapter: str) -> dict[str, str]:
-    """The id of a cell -> the exercise that a cell below it answers, from the task to the check."""
-    ids = [cell.id for cell in cell_matching.released_copy(chapter, Variant().node_name).cells]
-    known = {id: one for id, one in _exercises(chapter).items() if one.kind != "practice"}
-    found: dict[str, str] = {}
-    for id, one in known.items():
-        last = f"check-{one.name}" if one.gets_check_cell else one.after
+    """Map the id of each cell around an exercise, from its task to its check, to the exercise.
+
+    A cell that the student adds below one of these counts as an answer to that exercise.
+    """
+    ids = [cell.id for cell in cell_matching.make_released_copy(chapter, Variant().node_name).cells]
+    graded = {
+        cell_id: exercise
+        for cell_id, exercise in _map_exercises_by_cell(chapter).items()
+        if exercise.kind != "practice"
+    }
+    names_by_cell: dict[str, str] = {}
+    for cell_id, exercise in graded.items():
+        check_id = f"check-{exercise.name}" if exercise.gets_check_cell else exercise.after
         # A wrong name or `after` leaves an exercise without that cell.
-        task, check = ids.index(id) - 1, ids.index(last if last in ids else id)
-        beside = ids if len(known) == 1 else ids[task : check + 1]
-        found |= dict.fromkeys(beside, one.name)
-    return found | {id: one.name for id, one in known.items()}
+        task_index, check_index = (
+            ids.index(cell_id) - 1,
+            ids.index(check_id if check_id in ids else cell_id),
+        )
+        nearby_ids = ids if len(graded) == 1 else ids[task_index : check_index + 1]
+        names_by_cell |= dict.fromkeys(nearby_ids, exercise.name)
+    return names_by_cell | {cell_id: exercise.name for cell_id, exercise in graded.items()}
 
 
 @cache
-def _exercises(chapter: str) -> dict[str, exercises.Exercise]:
-    """The id of a cell -> its exercise."""
-    return {one.cell: one for one in exercises.list_in_chapter(chapter)}
+def _map_exercises_by_cell(chapter: str) -> dict[str, exercises.Exercise]:
+    """Return the id of each exercise's cell -> that exercise."""
+    return {exercise.cell: exercise for exercise in exercises.list_in_chapter(chapter)}
 
 
-def _named(name: str, chapter: str) -> exercises.Exercise | None:
-    return next((one for one in _exercises(chapter).values() if one.name == name), None)
+def _find_exercise(name: str, chapter: str) -> exercises.Exercise | None:
+    return next(
+        (
+            exercise
+            for exercise in _map_exercises_by_cell(chapter).values()
+            if exercise.name == name
+        ),
+        None,
+    )
 
 
 @cache
-def _by_grade_id(chapter: str) -> dict[str, str]:
-    """nbgrader's name of a cell -> its exercise. In a teacher's chapter, the two may differ."""
-    known = _exercises(chapter)
-    cells = cell_matching.released_copy(chapter, Variant().node_name).cells
-    return {cell_matching.grade_id(cell): known[cell.id].name for cell in cells if cell.id in known}
+def _map_names_by_grade_id(chapter: str) -> dict[str, str]:
+    """Map nbgrader's name of each cell to its exercise. In a teacher's chapter, they may differ."""
+    by_cell = _map_exercises_by_cell(chapter)
+    cells = cell_matching.make_released_copy(chapter, Variant().node_name).cells
+    return {
+        cell_matching.get_grade_id(cell): by_cell[cell.id].name
+        for cell in cells
+        if cell.id in by_cell
+    }
 
 
-def _exercise(cell: NotebookNode, chapter: str) -> str:
-    """The name of the exercise in this cell, by whatever an editor has left; else empty."""
+def _identify_exercise(cell: NotebookNode, chapter: str) -> str:
+    """Return the name of this cell's exercise, from whatever marks an editor has left; else ""."""
     if cell_matching.is_exercise(cell):
-        name = cell_matching.grade_id(cell)
-        return _by_grade_id(chapter).get(name, "" if name.startswith("predict-") else name)
-    if named := re.match(r"%%.* --exercise (\S+)", cell.source):
-        return named[1]
-    return _exercises(chapter)[cell.id].name if cell.id in _exercises(chapter) else ""
+        name = cell_matching.get_grade_id(cell)
+        return _map_names_by_grade_id(chapter).get(
+            name, "" if name.startswith("predict-") else name
+        )
+    if option := re.match(r"%%.* --exercise (\S+)", cell.source):
+        return option[1]
+    return (
+        _map_exercises_by_cell(chapter)[cell.id].name
+        if cell.id in _map_exercises_by_cell(chapter)
+        else ""
+    )

@@ -30,23 +30,23 @@ def add_boxes(notebook: NotebookNode) -> None:
     """Put the marked paragraphs of a chapter into boxes."""
     for cell in notebook.cells:
         if cell.cell_type == "markdown":
-            cell.source = boxed(cell.source)
+            cell.source = put_in_boxes(cell.source)
 
 
-def boxed(text: str) -> str:
+def put_in_boxes(text: str) -> str:
     """Return the text of a cell with its marked paragraphs in boxes.
 
     A request to predict at the end of a paragraph gets a box of its own.
     """
     paragraphs = re.sub(r" (?=\*\*Predict)", "\n\n", text).split("\n\n")
-    made = []
+    boxed = []
     for above, paragraph in zip(["", *paragraphs], paragraphs, strict=False):
         colour = BREAK_IT_COLOUR if above.startswith(BREAK_IT) else None
-        for start, own in COLOURS.items():
+        for start, start_colour in COLOURS.items():
             if paragraph.startswith(start):
-                colour = own
+                colour = start_colour
         if colour:
             # Markdown inside HTML needs the empty lines (CommonMark, "HTML blocks").
             paragraph = f'<div style="{STYLE.format(*colour)}">\n\n{paragraph}\n\n</div>'
-        made.append(paragraph)
-    return "\n\n".join(made)
+        boxed.append(paragraph)
+    return "\n\n".join(boxed)

@@ -11,40 +11,42 @@ from halab.course.variant import Variant
 from halabctl.editions import student_edition
 
 #: A notebook belongs to a chapter when at least this share of the chapter's cells is in it.
-SHARE = 0.2
+MIN_SHARE = 0.2
 #: The id of a cell that a student has added: the id of the cell above it, this, and a number.
-ADDED = "-added-"
+ADDED_INFIX = "-added-"
 #: A cell that only checks, and its chapter.
-CHECK = re.compile(r'halab\.(?:check|points)\("([\w-]+)"(?:, only="[\w-]+")?\)')
+CHECK_CELL = re.compile(r'halab\.(?:check|points)\("([\w-]+)"(?:, only="[\w-]+")?\)')
 
 
-def shares_of(notebook: NotebookNode, node_name: str, chapters: list[str]) -> dict[str, float]:
+def measure_shares(notebook: NotebookNode, node_name: str, chapters: list[str]) -> dict[str, float]:
     """Each of these chapters -> the share of its cells that the notebook has."""
-    usual = Variant().node_name
-    texts = {cell.source.strip().replace(node_name, usual) for cell in notebook.cells}
-    names = {grade_id(cell) for cell in notebook.cells if grade_id(cell)}
+    usual_name = Variant().node_name
+    texts = {cell.source.strip().replace(node_name, usual_name) for cell in notebook.cells}
+    grade_ids = {get_grade_id(cell) for cell in notebook.cells if get_grade_id(cell)}
     shares = {}
     for chapter in chapters:
-        cells = marks_of(chapter)
-        shares[chapter] = sum(text in texts or name in names for text, name in cells) / len(cells)
+        cells = list_texts_and_grade_ids(chapter)
+        shares[chapter] = sum(text in texts or name in grade_ids for text, name in cells) / len(
+            cells
+        )
     return shares
 
 
 def is_check_cell(cell: NotebookNode) -> bool:
-    return CHECK.fullmatch(cell.source.strip()) is not None
+    return CHECK_CELL.fullmatch(cell.source.strip()) is not None
 
 
 @cache
-def marks_of(chapter: str) -> list[tuple[str, str]]:
-    """The text and the name of each cell of a chapter."""
-    cells = released_copy(chapter, Variant().node_name).cells
-    return [(cell.source.strip(), grade_id(cell)) for cell in cells]
+def list_texts_and_grade_ids(chapter: str) -> list[tuple[str, str]]:
+    """Return (text, nbgrader's name) for each cell of a chapter's student edition."""
+    cells = make_released_copy(chapter, Variant().node_name).cells
+    return [(cell.source.strip(), get_grade_id(cell)) for cell in cells]
 
 
 @cache
-def released_copy(chapter: str, node_name: str) -> NotebookNode:
-    """The student's edition of a chapter, as it was given out."""
-    return student_edition.student_chapter(student_edition.read(chapter, node_name), chapter)
+def make_released_copy(chapter: str, node_name: str) -> NotebookNode:
+    """Return the student's edition of a chapter, as it was given out."""
+    return student_edition.make_student_chapter(student_edition.read(chapter, node_name), chapter)
 
 
 def match_cells(
@@ -57,7 +59,7 @@ def match_cells(
     the release's next cell, provided that the student's notebook lacks that one.
     """
     places = _find_places(handed_in, release)
-    in_order = _in_order(places, len(release))
+    in_order = _find_cells_in_order(places, len(release))
     # The given cells that are still where they were. A second cell like one of them is a copy.
     unmoved = {places[index] for index in in_order if not is_exercise(release[places[index] or 0])}
     missing = set(range(len(release))) - set(places)
@@ -72,7 +74,7 @@ def match_cells(
             next_source = handed_in[index + 1].source if index + 1 < len(handed_in) else None
             # If the cell below has the original's text, this one was inserted above it.
             is_inserted = next_source == original.source and next_source != cell.source
-            if _replaces(cell, original) and not is_inserted:
+            if _can_replace(cell, original) and not is_inserted:
                 place = last_place = last_place + 1
                 missing.remove(place)
         is_copy = place in unmoved and index not in in_order  # it runs where the student put it
@@ -90,7 +92,7 @@ def _find_places(handed_in: list[NotebookNode], release: list[NotebookNode]) -> 
     text_counts = Counter(cell.source.strip() for cell in release)
     index_by_key: dict[str, int] = {}
     for index, cell in enumerate(release):
-        for key in keys_of(cell):
+        for key in list_keys(cell):
             if text_counts[key] < 2:  # a text that several cells have identifies none
                 index_by_key[key] = index
     places = [look_up(index_by_key, cell) for cell in handed_in]
@@ -102,42 +104,42 @@ def _find_places(handed_in: list[NotebookNode], release: list[NotebookNode]) -> 
     return places
 
 
-def _in_order(places: list[int | None], count: int) -> set[int]:
-    """The numbers of the cells that kept their order. The others were moved or copied."""
+def _find_cells_in_order(places: list[int | None], count: int) -> set[int]:
+    """Return the indexes of the cells that kept their order. The others were moved or copied."""
     blocks = SequenceMatcher(None, places, range(count), autojunk=False).get_matching_blocks()
-    return {number for block in blocks for number in range(block.a, block.a + block.size)}
+    return {index for block in blocks for index in range(block.a, block.a + block.size)}
 
 
-def _replaces(cell: NotebookNode, original: NotebookNode) -> bool:
-    """True when an unknown cell can be the student's version of this cell of the release."""
+def _can_replace(cell: NotebookNode, original: NotebookNode) -> bool:
+    """Tell whether an unknown cell can be the student's version of this cell of the release."""
     same_kind = cell.cell_type == original.cell_type or is_exercise(original)
     return same_kind and not is_locked(original)
 
 
-def keys_of(cell: NotebookNode) -> list[str]:
-    """What identifies a cell, the most reliable key first."""
-    return [key for key in (grade_id(cell), cell.id, cell.source.strip()) if key]
+def list_keys(cell: NotebookNode) -> list[str]:
+    """Return what identifies a cell, the most reliable key first."""
+    return [key for key in (get_grade_id(cell), cell.id, cell.source.strip()) if key]
 
 
-def look_up(known: dict[str, int], cell: NotebookNode) -> int | None:
+def look_up(index_by_key: dict[str, int], cell: NotebookNode) -> int | None:
     """Look up a cell by its keys, in order. Returns None if none is known."""
-    return next((known[key] for key in keys_of(cell) if key in known), None)
+    return next((index_by_key[key] for key in list_keys(cell) if key in index_by_key), None)
 
 
-def grade_id(cell: NotebookNode) -> str:
-    """The name that nbgrader gave a cell; empty without one."""
-    return str(_nbgrader(cell).get("grade_id", ""))
+def get_grade_id(cell: NotebookNode) -> str:
+    """Return the name that nbgrader gave a cell; empty without one."""
+    return str(_get_nbgrader_metadata(cell).get("grade_id", ""))
 
 
 def is_exercise(cell: NotebookNode) -> bool:
-    return bool(_nbgrader(cell).get("solution"))
+    return bool(_get_nbgrader_metadata(cell).get("solution"))
 
 
 def is_locked(cell: NotebookNode) -> bool:
-    return bool(_nbgrader(cell).get("locked"))
+    return bool(_get_nbgrader_metadata(cell).get("locked"))
 
 
-def _nbgrader(cell: NotebookNode) -> dict:
-    """nbgrader's metadata of a cell; students can write anything there."""
-    found = cell.metadata.get("nbgrader")
-    return found if isinstance(found, dict) else {}
+def _get_nbgrader_metadata(cell: NotebookNode) -> dict:
+    """Return nbgrader's metadata of a cell; empty if a student has put something else there."""
+    metadata = cell.metadata.get("nbgrader")
+    return metadata if isinstance(metadata, dict) else {}

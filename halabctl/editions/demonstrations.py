@@ -1,6 +1,6 @@
-"""Leave the demonstrations and the optional diagnoses out of a hand-in.
+"""Leave the demonstrations and the optional diagnoses out of a hand-in, so grading is faster.
 
-If in doubt, a cell runs.
+A cell is left out only if no answer can depend on it. If in doubt, it runs.
 """
 
 import re
@@ -13,10 +13,10 @@ from halab.course import exercises
 from halab.course.chapters import MISSING
 from halab.course.variant import Variant
 from halabctl.editions import lessons, student_edition
-from halabctl.editions.cell_matching import ADDED, released_copy
-from halabctl.editions.merging import _undefined
+from halabctl.editions.cell_matching import ADDED_INFIX, make_released_copy
+from halabctl.editions.merging import find_undefined_names
 
-SHELL = re.compile(r"%%(host|nodes?|console)\b")
+SHELL_MAGIC = re.compile(r"%%(host|nodes?|console)\b")
 SECTION = re.compile(r"(?m)^## ")
 SKIPPED = "*Grading skipped this cell, because it is only for show.*"
 SKIPPED_DIAGNOSIS = "*Grading skipped this cell, because its diagnosis gives no points.*"
@@ -25,27 +25,36 @@ TROUBLE_START = re.compile(r"(#.*\n)*[\w.]*trouble\.start\(lab\)")
 TROUBLE_END = re.compile(r"(#.*\n)*[\w.]*trouble\.end\(lab\)")
 
 
-def skipped(text: str, chapter: str) -> str:
-    """Turn a notebook's cells that no grade depends on into prose. Its ids are the release's."""
+def skip_ungraded_cells(text: str, chapter: str) -> str:
+    """Turn the cells that no grade depends on into prose, in the JSON text of a notebook.
+
+    The cells must have the ids of the release.
+    """
     notebook = nbformat.reads(text, 4)
-    release = released_copy(chapter, Variant.from_notebook(notebook).node_name)
-    given = {cell.id: cell.source.strip() for cell in release.cells}
-    complete = student_edition.read(chapter).cells
+    release = make_released_copy(chapter, Variant.from_notebook(notebook).node_name)
+    given_texts = {cell.id: cell.source.strip() for cell in release.cells}
+    complete_cells = student_edition.read(chapter).cells
     for diagnosis in _find_optional_diagnoses(release.cells, chapter):
-        for number, cell in enumerate(notebook.cells):
+        for index, cell in enumerate(notebook.cells):
             if cell.cell_type == "code" and _is_part_of(cell.id, diagnosis):
-                notebook.cells[number] = _as_prose(cell, SKIPPED_DIAGNOSIS)
+                notebook.cells[index] = _turn_into_prose(cell, SKIPPED_DIAGNOSIS)
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
-    if any(_may_need_any_cell(cell.source.strip(), given.get(cell.id, "")) for cell in code):
+    if any(_may_need_any_cell(cell.source.strip(), given_texts.get(cell.id, "")) for cell in code):
         return nbformat.writes(notebook)
-    shown = {cell.id for cell in complete if lessons.FOR_SHOW in cell.metadata.get("tags", [])}
-    for number, cell in enumerate(notebook.cells[: _first_own_section(notebook, given)]):
-        if cell.cell_type == "code" and cell.id in shown and MISSING not in given[cell.id]:
-            notebook.cells[number] = _as_prose(cell, SKIPPED)
+    demonstration_ids = {
+        cell.id for cell in complete_cells if lessons.FOR_SHOW in cell.metadata.get("tags", [])
+    }
+    for index, cell in enumerate(notebook.cells[: _find_first_own_section(notebook, given_texts)]):
+        if (
+            cell.cell_type == "code"
+            and cell.id in demonstration_ids
+            and MISSING not in given_texts[cell.id]
+        ):
+            notebook.cells[index] = _turn_into_prose(cell, SKIPPED)
     return nbformat.writes(notebook)
 
 
-def _as_prose(cell: NotebookNode, reason: str) -> NotebookNode:
+def _turn_into_prose(cell: NotebookNode, reason: str) -> NotebookNode:
     return new_markdown_cell(f"{reason}\n\n````\n{cell.source}\n````", id=cell.id)
 
 
@@ -58,7 +67,7 @@ def _find_optional_diagnoses(release: list[NotebookNode], chapter: str) -> list[
         exercise.cell: exercise.kind if exercise.optional else "required"
         for exercise in exercises.list_in_chapter(chapter)
     }
-    found, ids = [], list[str]()
+    diagnoses, ids = [], list[str]()
     for cell in release:
         source = cell.source.strip() if cell.cell_type == "code" else ""
         if TROUBLE_START.fullmatch(source):
@@ -67,39 +76,43 @@ def _find_optional_diagnoses(release: list[NotebookNode], chapter: str) -> list[
             ids.append(cell.id)
         if TROUBLE_END.fullmatch(source):
             if [kinds[cell_id] for cell_id in ids if cell_id in kinds] == ["diagnose"]:
-                found.append(ids)
+                diagnoses.append(ids)
             ids = []
-    return found
+    return diagnoses
 
 
 def _is_part_of(cell_id: str, diagnosis: list[str]) -> bool:
     """Tell whether a cell is one of a diagnosis, or one that the student added among them."""
-    return cell_id in diagnosis or cell_id.rpartition(ADDED)[0] in diagnosis[:-1]
+    return cell_id in diagnosis or cell_id.rpartition(ADDED_INFIX)[0] in diagnosis[:-1]
 
 
-def _may_need_any_cell(source: str, given: str) -> bool:
-    """True for an edited given cell, and for Python that the chapter has not asked for."""
-    if source == given:
+def _may_need_any_cell(source: str, given_text: str) -> bool:
+    """Tell whether a student's cell may use the result of a demonstration.
+
+    That is so for an edited given cell, and for Python that the chapter has not asked for.
+    `given_text` is the cell's text in the release, and is empty for an added cell.
+    """
+    if source == given_text:
         return False
-    if given and MISSING not in given:
+    if given_text and MISSING not in given_text:
         return True
     if not source:
         return False
-    if not SHELL.match(source) and (not given or SHELL.match(given)):
+    if not SHELL_MAGIC.match(source) and (not given_text or SHELL_MAGIC.match(given_text)):
         return True
     # A prediction, a calculation or a magic's options may use a result such as `outages`.
-    return not _undefined([source]) <= set(re.findall(r"\w+", given))
+    return not find_undefined_names([source]) <= set(re.findall(r"\w+", given_text))
 
 
-def _first_own_section(notebook: NotebookNode, given: dict[str, str]) -> int:
-    """Where the first section with a cell of the student's own begins, or else the notebook's end.
+def _find_first_own_section(notebook: NotebookNode, given_texts: dict[str, str]) -> int:
+    """Return the index at which the first section with an added cell begins, or the end.
 
     That cell may go on from a demonstration, or break something that a later one repairs.
     """
     start = 0
-    for number, cell in enumerate(notebook.cells):
+    for index, cell in enumerate(notebook.cells):
         if cell.cell_type == "markdown" and SECTION.search(cell.source):
-            start = number
-        elif cell.cell_type == "code" and cell.id not in given and cell.source.strip():
+            start = index
+        elif cell.cell_type == "code" and cell.id not in given_texts and cell.source.strip():
             return start
     return len(notebook.cells)

@@ -18,13 +18,13 @@ from halabctl.checker.slips import FIX, Listing
 Checks = dict[str, dict[str, Any]]
 
 
-def points(name: str) -> float:
-    """What a chapter is worth. If its checks do not load, warn, and take what its notebook says."""
+def compute_for_chapter(name: str) -> float:
+    """Return what a chapter is worth. If its checks do not load, warn, and trust its notebook."""
     manifest = chapters.all_manifests().get(name)
     # Our own chapters state their points, which saves the start of pytest.
     if manifest and not (manifest.folder == NOTEBOOKS and chapters.read_stated_points(name)):
         try:
-            return sum(mark.get("points", 1) for mark in checks([name]).values())
+            return sum(marker.get("points", 1) for marker in collect_checks([name]).values())
         except HalabError as error:  # the results of a class must still open
             warn_once(f"the maximum may lack the points of {name}: {error.one_line}")
     return chapters.read_stated_points(name)
@@ -32,36 +32,38 @@ def points(name: str) -> float:
 
 @cache
 def warn_once(text: str) -> None:
-    """Each table of a class asks for the maximum, and each edition examines its chapters."""
+    """Print a warning, unless this process has printed the same one before."""
     print(f"warning: {text}", file=sys.stderr)
 
 
-def checks(names: list[str]) -> Checks:
-    """The checks of these chapters. Raises UsageError if they do not load, or have no sum."""
-    found = listed([runner.find_module(name) for name in names])
-    if not all(isinstance(mark.get("points", 1), int | float) for mark in found.checks.values()):
-        raise UsageError("\n".join(found.slips), fix=FIX)
-    return dict(found.checks)
+def collect_checks(names: list[str]) -> Checks:
+    """Return the checks of these chapters. Raises UsageError if they do not load or add up."""
+    listing = list_checks([runner.find_module(name) for name in names])
+    if not all(
+        isinstance(marker.get("points", 1), int | float) for marker in listing.checks.values()
+    ):
+        raise UsageError("\n".join(listing.slips), fix=FIX)
+    return dict(listing.checks)
 
 
-def listed(modules: list[Path]) -> Listing:
-    """The checks of these modules, with their slips. Raises UsageError as `checks`."""
+def list_checks(modules: list[Path]) -> Listing:
+    """Return the checks of these modules, with their slips. Raises UsageError if one won't load."""
     files = tuple(file for file in modules if file.exists())
     if not files:
         return Listing({}, [], {})
     for file in files:
         runner.refuse_package(file.parent)
-    code = [path for file in files for path in file.parent.glob("*.py") if path.is_file()]
-    found = collected(files, hash(tuple(path.read_bytes() for path in code)))
+    code_files = [path for file in files for path in file.parent.glob("*.py") if path.is_file()]
+    listing = _run_listing(files, hash(tuple(path.read_bytes() for path in code_files)))
     for file in files:
-        if why := found.errors.get(file.name):
-            lines = [f"{file} does not load: {why}", *found.slips]
+        if reason := listing.errors.get(file.name):
+            lines = [f"{file} does not load: {reason}", *listing.slips]
             raise UsageError("\n".join(lines), fix="correct it")
-    return found
+    return listing
 
 
 def is_held_back(module: Path) -> bool:
-    """Whether a module of checks lies outside the course and the teacher's chapters."""
+    """Tell whether a module of checks lies outside the course and the teacher's chapters."""
     return our_checks.get_import_root(module) not in (
         runner.CHECKS,
         *manifests.list_teacher_folders(),
@@ -69,8 +71,11 @@ def is_held_back(module: Path) -> bool:
 
 
 @cache
-def collected(files: tuple[Path, ...], version: int) -> Listing:
-    """What `halabctl.checker.listing` says about these modules. `version` is for the cache."""
+def _run_listing(files: tuple[Path, ...], version: int) -> Listing:
+    """Let pytest list the checks of these modules (`halabctl.checker.listing`).
+
+    `version` changes with their code, so that the cache does not return an outdated listing.
+    """
     with runner.temporary_folder() as folder:
         path = folder / "checks.json"
         held_back = files[-1].parent if is_held_back(files[-1]) else None

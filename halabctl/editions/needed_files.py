@@ -1,4 +1,4 @@
-"""Find the files that a chapter needs beside its notebook. An edition has only its pictures."""
+"""Warn an author of files that a chapter needs, and that a student's edition will not have."""
 
 import os
 import re
@@ -28,12 +28,15 @@ WORD = re.compile(r"[\w*./-]*[./][\w*./-]*\w")
 READS = re.compile(r"""\b(?:open|read_\w+)\(\s*["']([\w./ -]+)["']\s*(?:\)|,\s*(?:"r|'r|enc))""")
 
 
-def slips(manifest: Manifest, cell: NotebookNode, code: str) -> Iterator[Harmless]:
-    """A warning for each file that this cell needs and students lack. `code`: of all cells."""
+def find_slips(manifest: Manifest, cell: NotebookNode, code: str) -> Iterator[Harmless]:
+    """Yield a warning for each file that this cell needs and students lack.
+
+    `code` is the text of all the chapter's code cells.
+    """
     if cell.cell_type == "markdown":
         visible = solution_markers.match_parts(*solution_markers.KINDS).sub("", cell.source)
-        for path in linked(visible):
-            if path not in pages():
+        for path in find_linked_paths(visible):
+            if path not in list_edition_files():
                 yield Harmless(
                     f"the link to {path} leads nowhere in an edition; copy that file into the "
                     "edition, or link to a URL"
@@ -45,40 +48,40 @@ def slips(manifest: Manifest, cell: NotebookNode, code: str) -> Iterator[Harmles
                     f"`import {name}` fails for students, because {name}.py is not beside their "
                     f"notebook; import it in {manifest.code.name}, and use it through halab.tools"
                 )
-        for path in opened(manifest, cell.source, code):
+        for path in find_opened_paths(manifest, cell.source, code):
             yield Harmless(
                 f"neither an edition nor `halab grade` has {path} beside the notebook; let a cell "
                 f"write it, or let {manifest.code.name} read it from Path(__file__).parent"
             )
 
 
-def pages() -> set[str]:
-    """What an edition may have besides pictures."""
+def list_edition_files() -> set[str]:
+    """Return the names of the files that an edition may have besides pictures."""
     names = {f"{name}.ipynb" for name in chapters.names()}
     return {"README.md", *names, *(page.name for page in NOTEBOOKS.glob("*.md"))}
 
 
-def linked(text: str) -> list[str]:
-    """The relative paths that a text of Markdown links to, without its pictures."""
-    text, found = picture_files.QUOTED.sub("", text), set()
+def find_linked_paths(text: str) -> list[str]:
+    """Return the relative paths that a Markdown text links to, without its pictures."""
+    text, paths = picture_files.CODE_OR_COMMENT.sub("", text), set()
     for form in LINKS:
         for groups in form.findall(text):
             path = unquote(re.split("[?#]", "".join(groups))[0])
             is_url_or_absolute = re.match(r"(?i)[a-z][a-z0-9+.-]*:|/", path)
             if path and not is_url_or_absolute:
-                found.add(os.path.normpath(path))
-    return sorted(found - set(picture_files.named(text)))
+                paths.add(os.path.normpath(path))
+    return sorted(paths - set(picture_files.find_paths(text)))
 
 
-def opened(manifest: Manifest, source: str, code: str) -> list[str]:
+def find_opened_paths(manifest: Manifest, source: str, code: str) -> list[str]:
     """The relative paths in a code cell that are in the teacher's folder, or that it only reads."""
     source = re.sub(r"(?m)^\s*#.*", "", source)
     # If the chapter names a path only once, none of its cells writes that file.
-    found = {path for path in READS.findall(source) if code.count(path) == 1}
+    candidates = {path for path in READS.findall(source) if code.count(path) == 1}
     for path in QUOTED.findall(source) + WORD.findall(source):
         with suppress(ValueError):  # no file has this name
             is_path = re.match(r"(\.\.?/)*\w", path) and not re.search(r"[\[?]", path)
             if is_path and glob(path, root_dir=manifest.folder):
-                found.add(path)
-    paths = {os.path.normpath(path) for path in found if not path.startswith("/")}
-    return sorted(paths - pages())
+                candidates.add(path)
+    paths = {os.path.normpath(path) for path in candidates if not path.startswith("/")}
+    return sorted(paths - list_edition_files())

@@ -1,6 +1,7 @@
-"""What a student needs to run a teacher's chapter: its manifest, checks and code, but no solution.
+"""Collect what a student needs to run a teacher's chapter: its manifest, checks and code.
 
-A teacher's folder may hold anything, so we take only the files that the chapter's code names.
+A teacher's folder may hold anything, so we take only the files that the chapter's code names, and
+refuse those with a solution.
 """
 
 import ast
@@ -38,29 +39,29 @@ Only your teacher has the solutions of these chapters. So `halab.solution` shows
 its file, and put it into `own-chapters/incidents`.
 """
 #: nbgrader leaves notebooks in a subfolder out of a release, so they travel under another name.
-RENAME = 'for file in own-chapters/*.ipynb.txt; do mv "$file" "${file%.txt}"; done\n'
+RENAME_COMMAND = 'for file in own-chapters/*.ipynb.txt; do mv "$file" "${file%.txt}"; done\n'
 #: otter's mark of a solution in Markdown.
 TEXT_MARK = re.compile(r"^\W*\*\*SOLUTION:?\*\*")
 
 
 def of(manifest: Manifest, released: NotebookNode) -> dict[str, bytes]:
-    """Path in the teacher's folder -> content. Raises UsageError if a file has a solution."""
-    cells = "\n".join(cell.source for cell in released.cells if cell.cell_type == "code")
+    """Return path in the teacher's folder -> content. Raises UsageError for a solution in one."""
+    cell_code = "\n".join(cell.source for cell in released.cells if cell.cell_type == "code")
     waiting = [
         manifest.notebook.with_suffix(".toml"),
         runner.find_module(manifest.name),
         manifest.code,
     ]
-    own = set(waiting)  # these have the chapter's name, whatever that is
-    for module in re.findall(r"(?m)^\s*(?:from|import) (\w+)", cells):
+    chapter_files = set(waiting)  # these have the chapter's name, whatever that is
+    for module in re.findall(r"(?m)^\s*(?:from|import) (\w+)", cell_code):
         waiting.append(manifest.folder / f"{module}.py")
-    found: dict[str, bytes] = {}
+    contents: dict[str, bytes] = {}
     while waiting:
         path = waiting.pop()
         name = os.path.relpath(path, manifest.folder)
-        if name in found or name.startswith(".") or not os.path.isfile(path):
+        if name in contents or name.startswith(".") or not os.path.isfile(path):
             continue
-        if path not in own and solution_markers.names_solution(name):
+        if path not in chapter_files and solution_markers.names_solution(name):
             raise UsageError(
                 f"students would get {path}, because your chapter names it",
                 fix="keep solutions in the notebook, or rename this file if they may see it",
@@ -69,42 +70,42 @@ def of(manifest: Manifest, released: NotebookNode) -> dict[str, bytes]:
         if path.suffix == ".py":
             try:
                 if path.name.startswith("chapter_"):
-                    content = without_solutions(content, asked_of(path, cells))
-                waiting += named_files(ast.parse(content), manifest.folder)
+                    content = strip_solutions(content, find_names_used_from(path, cell_code))
+                waiting += list_named_files(ast.parse(content), manifest.folder)
             except (SyntaxError, ValueError) as error:
                 raise UsageError(
                     f"{path} cannot go into an edition: {error}", fix="correct it"
                 ) from None
         refuse_markers(path, content)
-        found[name] = content
-    return found
+        contents[name] = content
+    return contents
 
 
-def marked_lines(content: bytes) -> dict[int, str]:
-    """Number -> text of the lines that mark a solution, or stand between two markers."""
+def find_marked_lines(content: bytes) -> dict[int, str]:
+    """Return number -> text of the lines that mark a solution, or stand between two markers."""
     text = decode_unicode(content, errors="replace")
     forms = (solution_markers.INLINE_MARKER, solution_markers.LINE_MARK, TEXT_MARK)
-    found, inside = {}, False
+    lines, is_in_solution = {}, False
     for number, line in enumerate(re.split(r"\r\n?|\n", text), 1):
-        edge = solution_markers.parse_marker(line)
-        if inside or edge or any(form.search(line) for form in forms):
-            found[number] = line
-        if edge:
-            inside = edge[0] == "BEGIN"
-    return found
+        marker = solution_markers.parse_marker(line)
+        if is_in_solution or marker or any(form.search(line) for form in forms):
+            lines[number] = line
+        if marker:
+            is_in_solution = marker[0] == "BEGIN"
+    return lines
 
 
 def refuse_markers(path: Path, content: bytes) -> None:
     """Raise UsageError if what students get of a file has a marked solution."""
     original = path.read_bytes()
-    lines = marked_lines(original)
+    lines = find_marked_lines(original)
     if content != original:  # it has lost `solutions`, and with that its comments
-        kept = {ast.dump(one) for one in ast.parse(content).body}
-        shown: set[int] = set()
-        for one in ast.parse(original).body:
-            if ast.dump(one) in kept:
-                shown.update(range(one.lineno, (one.end_lineno or 0) + 1))
-        lines = {number: line for number, line in lines.items() if number in shown}
+        kept = {ast.dump(statement) for statement in ast.parse(content).body}
+        kept_line_numbers: set[int] = set()
+        for statement in ast.parse(original).body:
+            if ast.dump(statement) in kept:
+                kept_line_numbers.update(range(statement.lineno, (statement.end_lineno or 0) + 1))
+        lines = {number: line for number, line in lines.items() if number in kept_line_numbers}
     if lines:
         number, line = next(iter(lines.items()))
         raise UsageError(
@@ -113,8 +114,8 @@ def refuse_markers(path: Path, content: bytes) -> None:
         )
 
 
-def named_files(code: ast.AST, folder: Path) -> list[Path]:
-    """The files that a module may import or open; most of them do not exist."""
+def list_named_files(code: ast.AST, folder: Path) -> list[Path]:
+    """Return the files that a module may import or open; most of them do not exist."""
     modules, texts = [], []
     for node in ast.walk(code):
         match node:
@@ -127,84 +128,108 @@ def named_files(code: ast.AST, folder: Path) -> list[Path]:
     return modules + data
 
 
-def asked_of(module: Path, cells: str) -> set[str]:
-    """The names that these cells, and the modules that import this one, may take from it."""
-    found = set(re.findall(r"\.(\w+)", cells))
+def find_names_used_from(module: Path, cell_code: str) -> set[str]:
+    """Return the names that the cells' code, and the other modules, may take from this module."""
+    names = set(re.findall(r"\.(\w+)", cell_code))
     for path in module.parent.glob("[!.]*.py"):
         text = path.read_text(errors="replace")
         if path != module and module.stem in text:
             for node in ast.walk(ast.parse(path.read_bytes(), path)):
                 match node:
                     case ast.Attribute(attr=name) | ast.alias(name=name):
-                        found.add(name)
-    return found
+                        names.add(name)
+    return names
 
 
-def without_solutions(content: bytes, asked: set[str]) -> bytes:
-    """A chapter's module without `solutions`, and without the names that only that one uses.
+def strip_solutions(content: bytes, used_outside: set[str]) -> bytes:
+    """Return a chapter's module without `solutions`, and without what only that function uses.
 
-    `asked` are the names that the notebook and other modules may use.
+    `used_outside` has the names that the notebook and other modules may use. Raises ValueError if
+    other code depends on `solutions`.
     """
     module = ast.parse(decode_source(content))
     # `secret` has the names that `solutions` uses. A statement that defines any other is public.
-    secret = used_by({"solutions"}, module.body)
-    public = [one for one in module.body if not defined(one) or defined(one) - secret]
+    secret = _add_dependencies({"solutions"}, module.body)
+    public = [
+        statement
+        for statement in module.body
+        if not _find_defined_names(statement) or _find_defined_names(statement) - secret
+    ]
     imported = set()
-    for one in module.body:
-        if isinstance(one, ast.Import | ast.ImportFrom):
-            imported |= defined(one)
-        elif isinstance(one, ast.Expr | ast.If | ast.For) and defined(one) & imported:
-            public.append(one)  # it has an effect elsewhere, as `sys.path.append` does
-    for one in module.body:
-        if not defined(one) and any(map(sets_solutions, ast.walk(one))):
-            raise ValueError(f"line {one.lineno} mixes `solutions` with other code")
-    if not any("solutions" in defined(one) for one in module.body):
+    for statement in module.body:
+        if isinstance(statement, ast.Import | ast.ImportFrom):
+            imported |= _find_defined_names(statement)
+        elif (
+            isinstance(statement, ast.Expr | ast.If | ast.For)
+            and _find_defined_names(statement) & imported
+        ):
+            public.append(statement)  # it has an effect elsewhere, as `sys.path.append` does
+    for statement in module.body:
+        if not _find_defined_names(statement) and any(map(_defines_solutions, ast.walk(statement))):
+            raise ValueError(f"line {statement.lineno} mixes `solutions` with other code")
+    if not any("solutions" in _find_defined_names(statement) for statement in module.body):
         return content
     # Keep the public statements, and all that they, the notebook or other modules need.
-    needed = {name for one in public for name in mentioned(one)}
-    others = [one for one in module.body if "solutions" not in defined(one)]
-    needed = used_by(needed | asked, others)
-    lost = {name for one in module.body if one not in others for name in defined(one)}
+    needed = {name for statement in public for name in _find_mentioned_names(statement)}
+    others = [
+        statement for statement in module.body if "solutions" not in _find_defined_names(statement)
+    ]
+    needed = _add_dependencies(needed | used_outside, others)
+    lost = {
+        name
+        for statement in module.body
+        if statement not in others
+        for name in _find_defined_names(statement)
+    }
     if lost & needed:
         raise ValueError("other code uses `solutions`, which students do not get")
-    module.body = [one for one in others if one in public or defined(one) & needed]
+    module.body = [
+        statement
+        for statement in others
+        if statement in public or _find_defined_names(statement) & needed
+    ]
     return f"{ast.unparse(module)}\n".encode()
 
 
-def used_by(names: set[str], statements: list[ast.stmt]) -> set[str]:
-    """These names, and all that their definitions use, directly or not."""
-    more = {name for one in statements if defined(one) & names for name in mentioned(one)}
-    return names if more <= names else used_by(names | more, statements)
+def _add_dependencies(names: set[str], statements: list[ast.stmt]) -> set[str]:
+    """Return these names, and all that their definitions use, directly or not."""
+    dependencies = {
+        name
+        for statement in statements
+        if _find_defined_names(statement) & names
+        for name in _find_mentioned_names(statement)
+    }
+    return names if dependencies <= names else _add_dependencies(names | dependencies, statements)
 
 
-def defined(statement: ast.stmt) -> set[str]:
-    """The names that a statement at the top of a module sets or fills."""
+def _find_defined_names(statement: ast.stmt) -> set[str]:
+    """Return the names that a statement at the top of a module sets or fills."""
     match statement:
         case ast.FunctionDef(name=name) | ast.ClassDef(name=name):
             return {name}
         case ast.Import(names=names) | ast.ImportFrom(names=names):
-            return {one.asname or one.name.partition(".")[0] for one in names}
+            return {alias.asname or alias.name.partition(".")[0] for alias in names}
         case ast.Assign(targets=[target, *_]) | ast.AnnAssign(target=target):
-            return mentioned(target)
+            return _find_mentioned_names(target)
         case ast.AugAssign(target=target) | ast.Expr(ast.Call(ast.Attribute(value=target))):
-            return mentioned(target)
+            return _find_mentioned_names(target)
         case ast.Try() | ast.With():
-            inside = [defined(one) for one in statement.body]
-            if any(map(sets_solutions, ast.walk(statement))):  # perhaps only after `except`
+            inside = [_find_defined_names(inner) for inner in statement.body]
+            if any(map(_defines_solutions, ast.walk(statement))):  # perhaps only after `except`
                 inside.append({"solutions"})
             return set().union(*inside) if all(inside) else set()
         case ast.If() | ast.For():
-            parts = [defined(one) for one in statement.body + statement.orelse]
+            parts = [_find_defined_names(inner) for inner in statement.body + statement.orelse]
             return set().union(*parts) if all(parts) else set()
     return set()
 
 
-def sets_solutions(node: ast.AST) -> bool:
-    """Whether this one statement, and no block below it, makes `solutions`."""
+def _defines_solutions(node: ast.AST) -> bool:
+    """Tell whether this statement itself, and not a block inside it, defines `solutions`."""
     simple = (ast.FunctionDef, ast.Assign, ast.AnnAssign, ast.ImportFrom)
-    return isinstance(node, simple) and "solutions" in defined(node)
+    return isinstance(node, simple) and "solutions" in _find_defined_names(node)
 
 
-def mentioned(code: ast.AST) -> set[str]:
-    """The names in a piece of code."""
+def _find_mentioned_names(code: ast.AST) -> set[str]:
+    """Return the names that occur in a piece of code."""
     return {node.id for node in ast.walk(code) if isinstance(node, ast.Name)}

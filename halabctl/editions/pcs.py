@@ -21,7 +21,7 @@ from halab.course import solution_markers
 #: A crm command in a shell cell, up to a pipe or a redirection, or one that Python sends to a node.
 COMMAND = re.compile(r'^(crm .+?)(?: (?:[|>]|2>).*)?$|check_output\("(crm .+?)"', re.M)
 #: A placeholder in a form: `NODE`, `NAME=VALUE…`.
-PLACE = re.compile(r"[A-Z]{2,}(?:=[A-Z]+)?…?")
+PLACEHOLDER = re.compile(r"[A-Z]{2,}(?:=[A-Z]+)?…?")
 FOLD = """\
 <details>
 <summary>With pcs</summary>
@@ -53,23 +53,23 @@ class Pair:
     pcs: str = ""
     note: str = ""
 
-    def with_words_of(self, command: str) -> str:
+    def translate(self, command: str) -> str:
         """Return the pcs command for a crm command of this form.
 
         Where Python fills in a word (`%s`), the result keeps the placeholder of the form.
         """
-        found = _pattern(self.crm).fullmatch(_plain(command))
-        assert found, f"{command} does not have the form {self.crm}"
+        match = _compile_form(self.crm).fullmatch(_normalize(command))
+        assert match, f"{command} does not have the form {self.crm}"
         text = self.pcs
-        words = dict(zip(PLACE.findall(self.crm), found.groups(), strict=True))
-        for place in sorted(words, key=len, reverse=True):  # `NAME=VALUE…` before `NAME`
-            if "%s" not in words[place]:
-                text = words[place].join(re.split(rf"\b{place}(?![A-Z])", text))
+        words = dict(zip(PLACEHOLDER.findall(self.crm), match.groups(), strict=True))
+        for placeholder in sorted(words, key=len, reverse=True):  # `NAME=VALUE…` before `NAME`
+            if "%s" not in words[placeholder]:
+                text = words[placeholder].join(re.split(rf"\b{placeholder}(?![A-Z])", text))
         return text
 
 
 @cache
-def pairs() -> list[Pair]:
+def read_pairs() -> list[Pair]:
     """Return all pairs, in the order of the chapters."""
     forms = [form for manifest in manifests.read_all().values() for form in manifest.pcs]
     return [Pair(form.crm, form.pcs.strip(), form.note) for form in forms]
@@ -77,19 +77,22 @@ def pairs() -> list[Pair]:
 
 def find(command: str) -> Pair:
     """Return the most specific pair for a crm command. Raises LookupError if there is none."""
-    for pair in sorted(pairs(), key=_vagueness):
-        if _pattern(pair.crm).fullmatch(_plain(command)):
+    for pair in sorted(read_pairs(), key=_rate_vagueness):
+        if _compile_form(pair.crm).fullmatch(_normalize(command)):
             return pair
     raise LookupError(f"no chapter's manifest has a form for `{command}`")
 
 
-def _vagueness(pair: Pair) -> tuple[int, int]:
-    """How many placeholders of a form stand for any word; then, how little else the form has."""
-    free = sum(place.strip("…") not in _names() for place in PLACE.findall(pair.crm))
-    return free, -len(PLACE.sub("", pair.crm))
+def _rate_vagueness(pair: Pair) -> tuple[int, int]:
+    """Return a sort key: forms with few open placeholders come first, then the longer ones."""
+    open_placeholders = sum(
+        placeholder.strip("…") not in _read_placeholder_names()
+        for placeholder in PLACEHOLDER.findall(pair.crm)
+    )
+    return open_placeholders, -len(PLACEHOLDER.sub("", pair.crm))
 
 
-def commands(source: str) -> list[str]:
+def find_commands(source: str) -> list[str]:
     """Return the crm commands of a code cell, each in one line."""
     if " --shadow " in source.partition("\n")[0]:  # without `-f`, pcs would address the cluster
         return []
@@ -102,28 +105,28 @@ def add_folds(notebook: NotebookNode, solved: bool = False) -> NotebookNode:
 
     Unless the notebook is `solved`, a fold shows a command from a solution only in its form.
     """
-    made = deepcopy(NotebookNode(notebook, cells=[]))
+    copy = deepcopy(NotebookNode(notebook, cells=[]))
     for cell in notebook.cells:
-        made.cells.append(cell)
-        if text := _text(cell, solved):
-            made.cells.append(new_markdown_cell(FOLD.format(text), id=f"pcs-{cell.id}"))
-    return made
+        copy.cells.append(cell)
+        if text := _describe_cell(cell, solved):
+            copy.cells.append(new_markdown_cell(FOLD.format(text), id=f"pcs-{cell.id}"))
+    return copy
 
 
 def add_tabs(notebook: NotebookNode) -> NotebookNode:
     """Return a notebook with tabs above each cell that has crm commands, for the book."""
-    made = deepcopy(notebook)
-    made.cells = []
+    copy = deepcopy(notebook)
+    copy.cells = []
     for cell in notebook.cells:
-        if text := _text(cell, solved=True):
+        if text := _describe_cell(cell, solved=True):
             name = f"pcs-{cell.id}"
-            made.cells.append(new_markdown_cell(TAB.format(id=name, text=text), id=name))
-        made.cells.append(cell)
-    return made
+            copy.cells.append(new_markdown_cell(TAB.format(id=name, text=text), id=name))
+        copy.cells.append(cell)
+    return copy
 
 
-def _text(cell: NotebookNode, solved: bool) -> str:
-    """The pcs commands for a cell as Markdown, with their notes; empty without crm commands.
+def _describe_cell(cell: NotebookNode, solved: bool) -> str:
+    """Return the pcs commands for a cell as Markdown, with their notes; "" without crm commands.
 
     Also empty if one of them has no pair, as may be in a chapter that a teacher has changed.
     """
@@ -133,9 +136,9 @@ def _text(cell: NotebookNode, solved: bool) -> str:
     source = solution_markers.match_parts("HIDDEN TESTS", "MARK SCHEME").sub("", cell.source)
     shown = source if solved else solution_markers.match_parts("SOLUTION").sub("", source)
     solutions = [] if solved else solution_markers.match_parts("SOLUTION").finditer(source)
-    hidden = commands("".join(found[0] for found in solutions))
+    hidden = find_commands("".join(match[0] for match in solutions))
     lines, notes = [], []
-    for command in commands(source):
+    for command in find_commands(source):
         try:
             pair = find(command)
         except LookupError:
@@ -143,7 +146,7 @@ def _text(cell: NotebookNode, solved: bool) -> str:
         if command in hidden:
             lines.append(pair.pcs)
         else:
-            lines += [*_assignments(command, shown), pair.with_words_of(command)]
+            lines += [*_find_assignments(command, shown), pair.translate(command)]
         notes.append(pair.note)
     if not lines:
         return ""
@@ -151,35 +154,35 @@ def _text(cell: NotebookNode, solved: bool) -> str:
     return "\n\n".join([f"```shell\n{code}\n```", *filter(None, dict.fromkeys(notes))])
 
 
-def _assignments(command: str, source: str) -> list[str]:
-    """The lines of a cell that set the shell variables of one of its commands."""
+def _find_assignments(command: str, source: str) -> list[str]:
+    """Return the lines of a cell that set the shell variables of one of its commands."""
     used = re.findall(r"\$\{?(\w+)", command)
     return [line for line in source.splitlines() if line.partition("=")[0] in used]
 
 
 @cache
-def _names() -> dict[str, tuple[str, ...]]:
-    """Placeholder -> the only names that it stands for."""
-    found: dict[str, tuple[str, ...]] = {}
+def _read_placeholder_names() -> dict[str, tuple[str, ...]]:
+    """Return each placeholder -> the only names that it stands for."""
+    allowed: dict[str, tuple[str, ...]] = {}
     for manifest in manifests.read_all().values():
-        for place, names in manifest.pcs_names.items():
-            found[place] = found.get(place, ()) + names
-    return found
+        for placeholder, names in manifest.pcs_names.items():
+            allowed[placeholder] = allowed.get(placeholder, ()) + names
+    return allowed
 
 
 @cache
-def _pattern(form: str) -> re.Pattern[str]:
-    """A regular expression for the commands of a form, with a group for each word in capitals."""
+def _compile_form(form: str) -> re.Pattern[str]:
+    """Return a regular expression for a form's commands, with a group for each placeholder."""
     text, end = "", 0
-    for place in PLACE.finditer(form):
-        names = _names().get(place[0].strip("…"))
+    for placeholder in PLACEHOLDER.finditer(form):
+        names = _read_placeholder_names().get(placeholder[0].strip("…"))
         word = "|".join(map(re.escape, names)) if names else r"\S+"
-        more = f"(?: (?:{word}))*" if place[0].endswith("…") else ""
-        text += re.escape(form[end : place.start()]) + f"((?:{word}){more})"
-        end = place.end()
+        repetition = f"(?: (?:{word}))*" if placeholder[0].endswith("…") else ""
+        text += re.escape(form[end : placeholder.start()]) + f"((?:{word}){repetition})"
+        end = placeholder.end()
     return re.compile(text + re.escape(form[end:]))
 
 
-def _plain(command: str) -> str:
-    """A command without `--force` and `--wait`, and with single spaces."""
+def _normalize(command: str) -> str:
+    """Return a command without `--force` and `--wait`, and with single spaces."""
     return " ".join(re.sub(r"^crm( --force| --wait)+ ", "crm ", command).split())

@@ -1,4 +1,4 @@
-"""The files of the pictures that a chapter shows. Each copy of the chapter needs them beside it."""
+"""Find and copy the picture files that a chapter shows. Each copy needs them beside it."""
 
 import html
 import os
@@ -16,7 +16,7 @@ from halabctl.file_trees import make_folder
 
 SUFFIXES = (".svg", ".png", ".apng", ".jpg", ".jpeg", ".gif", ".webp", ".avif", ".bmp", ".ico")
 #: Code and comments show no picture.
-QUOTED = re.compile(r"(?s)(`+|~~~).+?\1|<!--.*?-->")
+CODE_OR_COMMENT = re.compile(r"(?s)(`+|~~~).+?\1|<!--.*?-->")
 #: The target of a link or a picture in Markdown, with or without angle brackets.
 TARGET = r"(?:<([^>\n]+)>|((?:[^\s()]|\([^\s()]*\))+))"
 #: The forms of a picture: `![text](target)`, `![text][label]` (CommonMark, "Images"), and `<img>`.
@@ -25,22 +25,22 @@ REFERENCE = re.compile(r"!\[([^\]]*)\](?:\[([^\]]*)\]|(?!\())")
 TAG = re.compile(r"""(?i)<img\b[^>]*?\ssrc\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s>]+))""")
 
 
-def named(text: str) -> list[str]:
-    """The paths of the pictures in a text of Markdown, without URLs and attachments."""
-    text = QUOTED.sub("", text)
+def find_paths(text: str) -> list[str]:
+    """Return the paths of the pictures in a Markdown text, without URLs and attachments."""
+    text = CODE_OR_COMMENT.sub("", text)
     targets = INLINE.findall(text) + TAG.findall(text)
     for title, label in REFERENCE.findall(text):
         targets += re.findall(rf"(?mi)^ *\[{re.escape(label or title)}\]:\s*{TARGET}", text)
-    found = []
+    paths = []
     for groups in targets:
         target = html.unescape("".join(groups))
         if target and not re.match(r"(?i)(https?|data|attachment):|//", target):
-            found.append(os.path.normpath(unquote(re.split("[?#]", target)[0])))
-    return found
+            paths.append(os.path.normpath(unquote(re.split("[?#]", target)[0])))
+    return paths
 
 
-def slip(folder: Path, picture: str) -> str:
-    """Why this picture cannot go with a chapter of this folder; empty if it can."""
+def describe_problem(folder: Path, picture: str) -> str:
+    """Say why this picture cannot go with a chapter of this folder; return "" if it can."""
     real = Path(os.path.realpath(folder / picture))
     if picture.startswith(("/", "../")) or not real.is_relative_to(folder.resolve()):
         return f"needs a relative path that stays inside {folder}"
@@ -50,27 +50,27 @@ def slip(folder: Path, picture: str) -> str:
         return f"must end with one of {', '.join(SUFFIXES)}"
     if solution_markers.names_solution(picture):
         return "is named like a solution; rename it if students may see it"
-    if real.suffix.lower() == ".svg" and (lines := own_files.marked_lines(real.read_bytes())):
+    if real.suffix.lower() == ".svg" and (lines := own_files.find_marked_lines(real.read_bytes())):
         return f"has the marker of a solution in line {min(lines)}"
     return ""
 
 
 def of(notebook: NotebookNode, chapter: str) -> dict[str, bytes]:
-    """Path -> content of the pictures that this copy of a chapter shows."""
-    folder, found = chapters.path(chapter).parent, {}
+    """Return path -> content of the pictures that this copy of a chapter shows."""
+    folder, contents = chapters.path(chapter).parent, {}
     for cell in notebook.cells:
         if cell.cell_type != "markdown":
             continue
-        for picture in named(cell.source):
-            if not slip(folder, picture):
-                found[picture] = (folder / picture).read_bytes()
-    return found
+        for picture in find_paths(cell.source):
+            if not describe_problem(folder, picture):
+                contents[picture] = (folder / picture).read_bytes()
+    return contents
 
 
 def drop_attachments(cell: NotebookNode) -> None:
     """Remove the attachments of a cell with a solution, except those that students see."""
-    text, secrets = solution_markers.match_parts(*solution_markers.KINDS).subn("", cell.source)
-    if not secrets:
+    text, secret_count = solution_markers.match_parts(*solution_markers.KINDS).subn("", cell.source)
+    if not secret_count:
         return
     for name in list(cell.get("attachments", ())):
         if f"attachment:{unquote(name)}" not in unquote(html.unescape(text)):

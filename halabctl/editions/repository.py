@@ -33,7 +33,7 @@ jobs:
       notebooks: .
 """
 #: Ends the workflow, if the teacher asks for points.
-_PASS = """      # With fewer points, the run is red.
+_PASS_POINTS_LINES = """      # With fewer points, the run is red.
       pass_points: {:g}
 """
 #: What JupyterLab writes beside the notebooks.
@@ -51,22 +51,24 @@ def make(
     count. Raises UsageError if `course` has another form.
     """
     if course:
-        name, ref = name_and_ref(course)
+        name, ref = split_name_and_ref(course)
         path = folder / ".github" / "workflows" / "grade.yml"
         path.parent.mkdir(parents=True)
-        text = WORKFLOW.format(course=name, ref=ref or _default_ref(name))
+        text = WORKFLOW.format(course=name, ref=ref or _find_default_ref(name))
         if only:
-            text += f'      chapters: "{",".join(one[:2] for one in only)}"\n'
-        path.write_text(text + (_PASS.format(pass_points) if pass_points else ""))
+            text += f'      chapters: "{",".join(chapter[:2] for chapter in only)}"\n'
+        path.write_text(text + (_PASS_POINTS_LINES.format(pass_points) if pass_points else ""))
     (folder / ".gitignore").write_text(IGNORED)
     if shutil.which("git"):
-        _git(folder, "init", "--quiet", "--initial-branch=main")
-        _git(folder, "add", "--all")
+        _run_git(folder, "init", "--quiet", "--initial-branch=main")
+        _run_git(folder, "add", "--all")
         author = ("-c", "user.name=halab", "-c", "user.email=halab@localhost")
-        _git(folder, *author, "commit", "--quiet", "--no-gpg-sign", "--message=Add the chapters")
+        _run_git(
+            folder, *author, "commit", "--quiet", "--no-gpg-sign", "--message=Add the chapters"
+        )
 
 
-def name_and_ref(course: str) -> tuple[str, str]:
+def split_name_and_ref(course: str) -> tuple[str, str]:
     """Split OWNER/NAME[@REF]. Raises UsageError for another form."""
     name, has_ref, ref = course.partition("@")
     if not NAME.fullmatch(name) or (has_ref and not _REF.fullmatch(ref)):
@@ -76,36 +78,36 @@ def name_and_ref(course: str) -> tuple[str, str]:
     return name, ref
 
 
-def origin() -> str | None:
+def find_origin() -> str | None:
     """Return the repository on GitHub from which this checkout was cloned; None for another one."""
     if not (IN_CHECKOUT and shutil.which("git")):
         return None
-    url = _ask("remote", "get-url", "origin")
-    found = re.search(r"github\.com[:/]([\w.-]+/[\w.-]+?)(\.git)?$", url)
-    return found[1] if found else None
+    url = _query_checkout("remote", "get-url", "origin")
+    match = re.search(r"github\.com[:/]([\w.-]+/[\w.-]+?)(\.git)?$", url)
+    return match[1] if match else None
 
 
-def _default_ref(course: str) -> str:
-    """The newest commit of this checkout that the course's repository has, else `main`.
+def _find_default_ref(course: str) -> str:
+    """Return the newest commit of this checkout that the course's repository has, else `main`.
 
     A branch would move on during the term, and with it the checks.
     """
-    if course == origin():
+    if course == find_origin():
         for name in ("@{upstream}", "origin/HEAD"):
-            if _ask("rev-parse", "--abbrev-ref", name).startswith("origin/"):
-                return _ask("merge-base", "HEAD", name) or "main"
+            if _query_checkout("rev-parse", "--abbrev-ref", name).startswith("origin/"):
+                return _query_checkout("merge-base", "HEAD", name) or "main"
     return "main"
 
 
-def _ask(*argv: str) -> str:
-    """What Git says about this checkout; empty if the command fails."""
+def _query_checkout(*argv: str) -> str:
+    """Run git on this checkout, and return its output; empty if the command fails."""
     # Git refuses a checkout of another user, but we run this one's code anyway.
     command = ["git", "-c", f"safe.directory={ROOT}", "-C", str(ROOT), *argv]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    return "" if done.returncode else done.stdout.strip()
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    return "" if result.returncode else result.stdout.strip()
 
 
-def _git(folder: Path, *argv: str) -> None:
-    done = subprocess.run(["git", "-C", str(folder), *argv], capture_output=True, text=True)
-    if done.returncode:
-        raise LabError(f"git could not make the edition's repository: {done.stderr.strip()}")
+def _run_git(folder: Path, *argv: str) -> None:
+    result = subprocess.run(["git", "-C", str(folder), *argv], capture_output=True, text=True)
+    if result.returncode:
+        raise LabError(f"git could not make the edition's repository: {result.stderr.strip()}")

@@ -24,21 +24,21 @@ def require_empty(folder: Path) -> None:
 
 
 @contextmanager
-def staged(folder: Path) -> Iterator[Path]:
-    """Give an empty folder, whose content moves into `folder` if the block succeeds."""
+def stage_in(folder: Path) -> Iterator[Path]:
+    """Yield an empty folder, whose content moves into `folder` if the block succeeds."""
     stage = folder / UNFINISHED
     shutil.rmtree(stage, ignore_errors=True)
     make_folder(stage)
     try:
         yield stage
-        _move(stage, folder)
+        _move_content(stage, folder)
     finally:
         shutil.rmtree(stage, ignore_errors=True)
 
 
-def _move(source: Path, target: Path) -> None:
+def _move_content(source: Path, target: Path) -> None:
     for path in list(source.iterdir()):
         if (target / path.name).is_dir():  # a student's empty folder keeps its owner and its mode
-            _move(path, target / path.name)
+            _move_content(path, target / path.name)
         else:
             shutil.move(path, target / path.name)

@@ -34,7 +34,7 @@ from halabctl.editions import (
     staging,
 )
 from halabctl.editions.callouts import add_boxes
-from halabctl.editions.merging import stamped
+from halabctl.editions.merging import add_stamp
 from halabctl.file_trees import make_folder
 
 #: Stands where the solution was. `halab.desk.magics` gives it a clear message.
@@ -78,7 +78,7 @@ chapters.
 The notebooks need the course's software. If you do not have it yet, clone the course's repository,
 run `make setup-student` there, and then open this folder with `.venv/bin/halab lab FOLDER`.
 """
-_GAPS = """
+_GAPS_NOTICE = """
 Your teacher has chosen these chapters. If one builds on a chapter that you have not done, run
 `halab reset NN-chapter` before you begin it.
 """
@@ -101,26 +101,26 @@ def write_student(
     """
     staging.require_empty(folder)
     names = only or chapters.names()
-    readme = README.replace("01-environment", names[0]) + (_GAPS if only else "")
-    own = _teachers(names)
-    examination.examine(own)
-    if own:
-        readme += _own_steps(own, variant)
+    readme = README.replace("01-environment", names[0]) + (_GAPS_NOTICE if only else "")
+    teacher_chapters = _list_teacher_chapters(names)
+    examination.examine(teacher_chapters)
+    if teacher_chapters:
+        readme += _describe_installation(teacher_chapters, variant)
     elif variant:
         readme += OWN_SETTINGS
-    files: _Files = {"README.md": readme, **_own_folder(own)}
+    files: _Files = {"README.md": readme, **_collect_teacher_files(teacher_chapters)}
     if variant:
         files["halab.toml"] = variant.toml
     node_name = variant.node_name if variant else None
     for name in names:
-        made = student_chapter(read(name, node_name), name)
+        chapter = make_student_chapter(read(name, node_name), name)
         if variant:
-            made.metadata["halab"] |= variant.model_dump()
-        files[f"{name}.ipynb"] = stamped(made)
-        files |= picture_files.of(made, name)
+            chapter.metadata["halab"] |= variant.model_dump()
+        files[f"{name}.ipynb"] = add_stamp(chapter)
+        files |= picture_files.collect(chapter, name)
     for page in NOTEBOOKS.glob("*.md"):
         files[page.name] = rename_nodes(page.read_text(), node_name or "pacemaker")
-    return _write(folder, files)
+    return _write_files(folder, files)
 
 
 def write_course(folder: Path, only: list[str] | None = None) -> list[Path]:
@@ -130,44 +130,53 @@ def write_course(folder: Path, only: list[str] | None = None) -> list[Path]:
     """
     staging.require_empty(folder)
     names = only or chapters.names()
-    examination.examine(_teachers(names))
+    examination.examine(_list_teacher_chapters(names))
     files: _Files = {"nbgrader_config.py": CONFIG}
     for name in names:
-        made = with_check_cells(read(name), name)
-        for_nbgrader.complete(made, maximum_points.points(name))
+        chapter = add_check_cells(read(name), name)
+        for_nbgrader.add_metadata(chapter, maximum_points.compute_for_chapter(name))
         assignment: _Files = {
-            f"{name}.ipynb": made,
-            **picture_files.of(without_solutions(made), name),
+            f"{name}.ipynb": chapter,
+            **picture_files.collect(remove_solutions(chapter), name),
         }
-        if own := _teachers([name]):
-            assignment["README.md"] = _own_steps(own, first=own_files.RENAME).lstrip()
-            assignment |= _own_folder(own, suffix=".ipynb.txt")
+        if teacher_chapters := _list_teacher_chapters([name]):
+            assignment["README.md"] = _describe_installation(
+                teacher_chapters, first_command=own_files.RENAME_COMMAND
+            ).lstrip()
+            assignment |= _collect_teacher_files(teacher_chapters, suffix=".ipynb.txt")
         files |= {f"source/{name}/{path}": content for path, content in assignment.items()}
-    return _write(folder, files)
+    return _write_files(folder, files)
 
 
-def _teachers(names: list[str]) -> list[str]:
-    """A teacher's chapters among these, and among those that they build on."""
+def _list_teacher_chapters(names: list[str]) -> list[str]:
+    """Return the teacher's chapters among these, and among those that they build on."""
     chapter_manifests = [
         manifest for name in names for manifest in chapters.list_manifests_up_to(name)
     ]
     return sorted({manifest.name for manifest in chapter_manifests if manifest.folder != NOTEBOOKS})
 
 
-def _own_steps(names: list[str], variant: Variant | None = None, first: str = "") -> str:
-    """The part of a README that installs a teacher's chapters."""
-    settings = "cp FOLDER/halab.toml halab.toml" if variant else "echo >> halab.toml"
-    return own_files.README.format(names=", ".join(names), steps=first + settings)
+def _describe_installation(
+    names: list[str], variant: Variant | None = None, first_command: str = ""
+) -> str:
+    """Return the part of a README that says how to install a teacher's chapters."""
+    settings_command = "cp FOLDER/halab.toml halab.toml" if variant else "echo >> halab.toml"
+    return own_files.README.format(names=", ".join(names), steps=first_command + settings_command)
 
 
-def _own_folder(names: list[str], suffix: str = ".ipynb") -> _Files:
-    """What students get in place of the teacher's folder."""
+def _collect_teacher_files(names: list[str], suffix: str = ".ipynb") -> _Files:
+    """Return the files that students get in place of the teacher's folder, by their paths."""
     files: _Files = {}
     for name in names:
-        made = student_chapter(read(name), name)
-        made.metadata["halab"] |= {"solutions": False, "points": maximum_points.points(name)}
-        files[name + suffix] = made
-        files |= own_files.of(chapters.all_manifests()[name], made) | picture_files.of(made, name)
+        chapter = make_student_chapter(read(name), name)
+        chapter.metadata["halab"] |= {
+            "solutions": False,
+            "points": maximum_points.compute_for_chapter(name),
+        }
+        files[name + suffix] = chapter
+        files |= own_files.collect(chapters.all_manifests()[name], chapter) | picture_files.collect(
+            chapter, name
+        )
     return {f"{own_files.FOLDER}/{path}": content for path, content in files.items()}
 
 
@@ -189,7 +198,7 @@ def read(name: str, node_name: str | None = None) -> nbformat.NotebookNode:
 
 def read_solved(name: str, settings: Settings) -> nbformat.NotebookNode:
     """Return a complete chapter, with the nodes' names and the solutions for these settings."""
-    return with_solutions(read(name, settings.node_name), draw_solutions(name, settings))
+    return insert_solutions(read(name, settings.node_name), draw_solutions(name, settings))
 
 
 def draw_solutions(name: str, settings: Settings) -> dict[str, str]:
@@ -203,12 +212,12 @@ def draw_solutions(name: str, settings: Settings) -> dict[str, str]:
     return code.solutions(settings) if code and hasattr(code, "solutions") else {}
 
 
-def solutions_in(complete: nbformat.NotebookNode) -> dict[str, str]:
-    """Id -> text of each cell with a solution."""
+def find_solutions(complete: nbformat.NotebookNode) -> dict[str, str]:
+    """Return id -> text of each cell with a solution."""
     return {cell.id: cell.source for cell in complete.cells if SOLUTION.search(cell.source)}
 
 
-def with_solutions(
+def insert_solutions(
     notebook: nbformat.NotebookNode, solutions: dict[str, str]
 ) -> nbformat.NotebookNode:
     """Put other solutions into the cells of these exercises, and return the notebook."""
@@ -219,43 +228,45 @@ def with_solutions(
     return notebook
 
 
-def student_chapter(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.NotebookNode:
+def make_student_chapter(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.NotebookNode:
     """Return a chapter as students get it: with cells that check, without solutions."""
-    return without_solutions(with_check_cells(notebook, chapter))
+    return remove_solutions(add_check_cells(notebook, chapter))
 
 
-def with_check_cells(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.NotebookNode:
+def add_check_cells(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.NotebookNode:
     """Return a complete chapter, not executed, with a cell that checks each exercise."""
-    made = unexecuted(notebook)
+    chapter_copy = make_unexecuted_copy(notebook)
     if notebook_file.is_handed_out(notebook):
-        return made
-    found = []
+        return chapter_copy
+    checked_exercises = []
     with suppress(UsageError):  # the exercise's own cell says what is wrong
-        found = [
-            one for one in parse_exercises(made, chapter) if exercises.NAME.fullmatch(one.name)
+        checked_exercises = [
+            exercise
+            for exercise in parse_exercises(chapter_copy, chapter)
+            if exercises.NAME.fullmatch(exercise.name)
         ]
-    ids = {cell.id for cell in made.cells}
+    ids = {cell.id for cell in chapter_copy.cells}
     checks: dict[str, list[nbformat.NotebookNode]] = {}
-    for exercise in found:
+    for exercise in checked_exercises:
         if not exercise.gets_check_cell:
             continue
         fold = f"pcs-{exercise.after}"  # the pcs commands stay right below their cell
-        place = fold if fold in ids else exercise.after
-        checks.setdefault(place, []).append(_check_cell(chapter, exercise.name))
+        cell_above = fold if fold in ids else exercise.after
+        checks.setdefault(cell_above, []).append(_make_check_cell(chapter, exercise.name))
     cells = []
-    for cell in made.cells:
+    for cell in chapter_copy.cells:
         cells += [cell, *checks.get(cell.id, [])]
     removed = {cell.id for cell in cells if solution_markers.is_removed(cell)}
-    removed |= {f"pcs-{id}" for id in removed}
-    made.cells = [cell for cell in cells if cell.id not in removed]
-    for cell in [made, *made.cells]:
+    removed |= {f"pcs-{cell_id}" for cell_id in removed}
+    chapter_copy.cells = [cell for cell in cells if cell.id not in removed]
+    for cell in [chapter_copy, *chapter_copy.cells]:
         _drop_solution_notes(cell.metadata)
-    for cell in made.cells:
+    for cell in chapter_copy.cells:
         _drop_unknown_metadata(cell)
-    code = [cell for cell in made.cells if cell.cell_type == "code" and cell.source.strip()]
+    code = [cell for cell in chapter_copy.cells if cell.cell_type == "code" and cell.source.strip()]
     if code and "only=" not in code[-1].source:
         code[-1].source = code[-1].source.replace("halab.check(", "halab.points(")
-    return made
+    return chapter_copy
 
 
 def _drop_solution_notes(metadata: dict) -> None:
@@ -273,56 +284,58 @@ def _drop_unknown_metadata(cell: nbformat.NotebookNode) -> None:
             del cell.metadata[key]
 
 
-def unexecuted(notebook: nbformat.NotebookNode, solved: bool = False) -> nbformat.NotebookNode:
+def make_unexecuted_copy(
+    notebook: nbformat.NotebookNode, solved: bool = False
+) -> nbformat.NotebookNode:
     """Return a chapter with no cell executed, with coloured boxes and with pcs commands.
 
     The pcs commands of an exercise are complete only if the reader sees its solution (`solved`).
     """
-    made = deepcopy(notebook)
-    lessons.remove_tags(made)
+    copy = deepcopy(notebook)
+    lessons.remove_tags(copy)
     if not notebook_file.is_handed_out(notebook):
-        solution_markers.tidy(made)
-        add_boxes(made)
-        made = pcs.add_folds(made, solved)
+        solution_markers.tidy(copy)
+        add_boxes(copy)
+        copy = pcs.add_folds(copy, solved)
     for key in ("widgets", "unreadable"):  # widgets keep their outputs here
-        made.metadata.pop(key, None)
-    made.metadata["halab"] = {"version": SERIES}
-    for cell in made.cells:
-        about = cell.metadata.get("halab", {})
-        if "exercise" in about:
-            for note in about.keys() - exercises.Marker.model_fields.keys():
-                del about[note]  # the author's own, and not for students
+        copy.metadata.pop(key, None)
+    copy.metadata["halab"] = {"version": SERIES}
+    for cell in copy.cells:
+        description = cell.metadata.get("halab", {})
+        if "exercise" in description:
+            for note in description.keys() - exercises.Marker.model_fields.keys():
+                del description[note]  # the author's own, and not for students
         if cell.cell_type == "code":
             cell.outputs = []
             cell.execution_count = None
         if {"parameters", "hide-input"}.intersection(cell.metadata.get("tags", ())):
             cell.metadata.setdefault("jupyter", {})["source_hidden"] = True
-    return made
+    return copy
 
 
-def without_solutions(notebook: nbformat.NotebookNode) -> nbformat.NotebookNode:
+def remove_solutions(notebook: nbformat.NotebookNode) -> nbformat.NotebookNode:
     """Return a notebook without solutions, as nbgrader's ClearSolutions leaves it.
 
     Locked cells cannot be changed or deleted by accident.
     """
-    made = deepcopy(notebook)
-    solution_markers.tidy(made, complete=False)
-    for cell in made.cells:
+    copy = deepcopy(notebook)
+    solution_markers.tidy(copy, complete=False)
+    for cell in copy.cells:
         picture_files.drop_attachments(cell)
         shown = solution_markers.match_parts("HIDDEN TESTS", "MARK SCHEME").sub("", cell.source)
-        cell.source = SOLUTION.sub(_stub, shown)
+        cell.source = SOLUTION.sub(_make_stub, shown)
         if cell.metadata.get("nbgrader", {}).get("locked"):
             cell.metadata.update(deletable=False, editable=False)
-    return made
+    return copy
 
 
-def _stub(found: re.Match[str]) -> str:
-    """The stub, indented like the solution that it replaces."""
-    return textwrap.indent(STUB, prefix=found[1])
+def _make_stub(solution: re.Match[str]) -> str:
+    """Return the stub, indented like the solution that it replaces."""
+    return textwrap.indent(STUB, prefix=solution[1])
 
 
-def _check_cell(chapter: str, name: str) -> nbformat.NotebookNode:
-    """A locked cell that checks one exercise, with nbgrader's metadata."""
+def _make_check_cell(chapter: str, name: str) -> nbformat.NotebookNode:
+    """Return a locked cell that checks one exercise, with nbgrader's metadata."""
     nbgrader = {
         "schema_version": 3,
         "grade": False,
@@ -338,8 +351,9 @@ def _check_cell(chapter: str, name: str) -> nbformat.NotebookNode:
     )
 
 
-def _write(folder: Path, files: _Files) -> list[Path]:
-    with staging.staged(folder) as stage:
+def _write_files(folder: Path, files: _Files) -> list[Path]:
+    """Write all files into the folder, or none of them. Return their paths."""
+    with staging.stage_in(folder) as stage:
         for name, content in files.items():
             path = stage / name
             make_folder(path.parent)

@@ -18,7 +18,7 @@ MANIFEST = "halab-submission.json"
 HELPER = "hand-in.ipynb"
 #: The notebooks of the course that are no chapters, and give no points.
 UNGRADED = ("tour.ipynb", "rehearsal.ipynb")
-HOW = """# Hand in
+INSTRUCTIONS = """# Hand in
 
 1. Save all your chapters (File, Save All).
 2. Write your id in the course, such as your login, in place of `YOUR-ID`. Run the cell.
@@ -31,7 +31,7 @@ replay, interrupt the kernel (■); to skip it, add `--no-replay`.
 
 
 class Manifest(BaseModel):
-    """`unanswered`: chapter -> its exercises without an answer."""
+    """The note in a hand-in. `unanswered` maps each chapter to its exercises without an answer."""
 
     student: str
     edition: Variant
@@ -40,16 +40,19 @@ class Manifest(BaseModel):
     written: str = ""
 
 
-def helper() -> str:
-    """The notebook HELPER."""
+def make_helper_notebook() -> str:
+    """Return the text of the notebook with which a student hands in (`HELPER`)."""
     command = '!halab submit --student "YOUR-ID"'
-    cells = [new_markdown_cell(HOW, id="hand-in-0"), new_code_cell(command, id="hand-in-1")]
+    cells = [
+        new_markdown_cell(INSTRUCTIONS, id="hand-in-0"),
+        new_code_cell(command, id="hand-in-1"),
+    ]
     kernel = {"display_name": "Python 3 (ipykernel)", "language": "python", "name": "python3"}
     return nbformat.writes(new_notebook(cells=cells, metadata={"kernelspec": kernel}))
 
 
-def packed(manifest: Manifest, notebooks: dict[str, Path]) -> bytes:
-    """The zip file for these notebooks, by chapter. Outputs stay out: nobody grades them."""
+def pack(manifest: Manifest, notebooks: dict[str, Path]) -> bytes:
+    """Return the zip file for these notebooks (chapter -> path), without their outputs."""
     manifest.written = datetime.now(UTC).isoformat(" ", "seconds")
     data = io.BytesIO()
     with zipfile.ZipFile(data, "w", zipfile.ZIP_DEFLATED) as archive:

@@ -67,7 +67,7 @@ class Overview:
             facts = chapters.read_overview(name, student_edition.read(name, settings.node_name))
             part = "two" if records[name].optional else "one"
             part = part if records[name].folder == NOTEBOOKS else "own"
-            self.rows[name] = Row(facts, part, maximum_points.points(name))
+            self.rows[name] = Row(facts, part, maximum_points.compute_for_chapter(name))
         #: The overview as `refresh` has last put it on the page.
         self._shown = ""
         self._lab, self._node_name = settings.name, settings.node_name
@@ -128,11 +128,11 @@ class Overview:
                     row.has_news |= is_right != was_right and (is_right or not one.optional)
             if is_right:
                 right.append(one.name)
-        row.missing = missing_answers.note(folder, chapter, right)
-        saved = missing_answers.handed_in(folder, chapter) if right else None
+        row.missing = missing_answers.make_note(folder, chapter, right)
+        saved = missing_answers.find_handed_in_copy(folder, chapter) if right else None
         done = set(right) - set(saved.answers.blank if saved else ())
         row.passed = tuple(one.name in done for one in asked if not one.optional)
-        row.grade = row.grade and missing_answers.counted(row.grade, folder)
+        row.grade = row.grade and missing_answers.drop_points_without_answers(row.grade, folder)
 
     def _next(self, reached: str = "") -> Row | None:
         """Where the chapter of the last check leads, or that of a later reset. None: a choice."""

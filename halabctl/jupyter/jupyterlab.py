@@ -144,7 +144,7 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
         tell(_provide_page(folder / page.name, rename_nodes(page.read_text(), settings.node_name)))
     helper = folder / submission.HELPER
     if not helper.exists() or not helper.stat().st_size:
-        write_text(helper, submission.helper())
+        write_text(helper, submission.make_helper_notebook())
     about = {"base": urlsplit(base).path, "edition": edition, "example": list(overview.rows)[2]}
     text = render("welcome.md.j2", overview=overview.text(), notes=notes, **about)
     tell(_provide_page(folder / WELCOME, text))

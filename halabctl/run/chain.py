@@ -192,7 +192,7 @@ class Run:
         notebook = student_edition.read_solved(name, self.lab.settings)
         if not any(map(lessons.is_lesson, notebook.cells)):
             return None
-        notebook.cells = lessons.building_cells(notebook)
+        notebook.cells = lessons.list_building_cells(notebook)
         return notebook
 
     def _choose_notebook(self, name: str) -> str | NotebookNode:

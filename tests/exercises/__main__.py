@@ -65,7 +65,7 @@ screen = Console(highlight=False, soft_wrap=True, emoji=False)
 def edition(chapter: str) -> nbformat.NotebookNode:
     """Return the student edition of a chapter, with all solutions filled in."""
     notebook = nbformat.read(chapters.path(chapter), as_version=4)
-    return student_edition.with_check_cells(notebook, chapter)
+    return student_edition.add_check_cells(notebook, chapter)
 
 
 def execute(notebook: nbformat.NotebookNode, kernel: AsyncKernelManager) -> list[str]:
@@ -96,7 +96,7 @@ def _without_checks(cells: list[nbformat.NotebookNode]) -> list[nbformat.Noteboo
 def blank(one: Exercise) -> nbformat.NotebookNode:
     """Return the exercise's chapter with its cell blank, up to the cell where it is checked."""
     notebook = edition(one.chapter)
-    empty = {cell.id: cell.source for cell in student_edition.without_solutions(notebook).cells}
+    empty = {cell.id: cell.source for cell in student_edition.remove_solutions(notebook).cells}
     for cell in notebook.cells:
         if cell.id == one.cell:
             cell.source = empty[one.cell]

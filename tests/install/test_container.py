@@ -141,9 +141,9 @@ def test_check_grades_the_students_own_copies(
     course: Course, work: Path, answered: bool, status: int
 ) -> None:
     name = "01-environment"
-    chapter = student_edition.with_check_cells(student_edition.read(name), name)
+    chapter = student_edition.add_check_cells(student_edition.read(name), name)
     nbformat.write(
-        chapter if answered else student_edition.without_solutions(chapter), work / f"{name}.ipynb"
+        chapter if answered else student_edition.remove_solutions(chapter), work / f"{name}.ipynb"
     )
     done = course("check", "--to", "01")
     assert done.returncode == status, done.stdout + done.stderr

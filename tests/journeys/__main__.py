@@ -87,8 +87,8 @@ class Walk:
             for name, choice in route.items()
             if choice.valid
         }
-        student_edition.with_solutions(notebook, valid)
-        cells = student_edition.with_check_cells(notebook, chapter).cells
+        student_edition.insert_solutions(notebook, valid)
+        cells = student_edition.add_check_cells(notebook, chapter).cells
         if journey == QUICK:
             cells = [cell for cell in cells if FOR_SHOW not in cell.metadata.get("tags", [])]
         self.cells = {cell.id: cell.source for cell in cells if cell.cell_type == "code"}

@@ -75,7 +75,7 @@ def sample(
 def blank(chapter: str, variant: Variant | None = None) -> NotebookNode:
     """A chapter as students get it."""
     variant = variant or Variant()
-    notebook = student_edition.student_chapter(
+    notebook = student_edition.make_student_chapter(
         student_edition.read(chapter, variant.node_name), chapter
     )
     notebook.metadata["halab"] |= variant.model_dump()

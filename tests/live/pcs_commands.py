@@ -23,7 +23,7 @@ def typed() -> list[str]:
     for name in chapter_choice.select_range(None, None):
         for cell in nbformat.read(chapters.path(name), as_version=4).cells:
             if cell.cell_type == "code":
-                found += pcs.commands(cell.source)
+                found += pcs.find_commands(cell.source)
     found = [command.replace("%s", "pacemaker02").replace(" --wait", "") for command in found]
     return [command for command in found if not command.startswith(LIVE)]
 

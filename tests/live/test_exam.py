@@ -30,7 +30,7 @@ def graded(student, solution, tmp_path):
     notebook = student_edition.read(NAME, variant.node_name)
     # The time of a cell is short for both parts on a busy machine.
     install, wait, configure = solution.partition("until crm_mon")
-    student_edition.with_solutions(notebook, {"exam": wait + configure})
+    student_edition.insert_solutions(notebook, {"exam": wait + configure})
     place = [cell.id for cell in notebook.cells].index("09-07")
     notebook.cells.insert(place, nbformat.v4.new_code_cell(f"%%node {first}\n{install}"))
     notebook.metadata["halab"] = variant.model_dump()

@@ -25,7 +25,7 @@ def with_pcs(source):
 
     def other(found):
         waits = WAIT if "--wait" in found[1] else ""
-        return pcs.find(found[1]).with_words_of(found[1]) + waits
+        return pcs.find(found[1]).translate(found[1]) + waits
 
     return pcs.COMMAND.sub(other, source)
 
@@ -33,7 +33,7 @@ def with_pcs(source):
 def hand_in(name, tool):
     """The student edition of a chapter, with our answers in it."""
     solved = student_edition.read(name, Variant().node_name)
-    notebook = student_edition.with_check_cells(solved, name)
+    notebook = student_edition.add_check_cells(solved, name)
     if tool == "pcs":
         shell = [cell for cell in notebook.cells if cell.source.startswith("%%node")]
         for cell in shell:

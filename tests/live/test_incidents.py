@@ -92,7 +92,7 @@ def test_an_interrupted_start_loses_nothing(own):
 def test_a_teacher_replays_the_repairs_and_a_hand_in_cannot_read_ours(image, tmp_path):
     halab(LAB, "down", "--yes")
     name = "08-incidents"
-    notebook = student_edition.student_chapter(student_edition.read(name), name)
+    notebook = student_edition.make_student_chapter(student_edition.read(name), name)
     repairs = manifests.import_course_module(CHECKS / "ch08_incidents/chapter_08.py").solutions(
         Settings()
     )

@@ -82,7 +82,7 @@ def steps(image: Image, tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("pcs")
     text = START
     for number, command in enumerate(COMMANDS):
-        same = pcs.find(command).with_words_of(command)
+        same = pcs.find(command).translate(command)
         file = "" if command.startswith("crm ra") else f"-f $PWD/{number}/pcs.xml"
         if command in BEFORE:
             text += f"CIB_file=$PWD/cib.xml {BEFORE[command]}\n"
@@ -152,7 +152,7 @@ def tool(request: pytest.FixtureRequest) -> Callable[[str], str]:
     """Return a crm command as it is, or its pcs command."""
     if request.param == "crm":
         return str
-    return lambda command: pcs.find(command).with_words_of(command)
+    return lambda command: pcs.find(command).translate(command)
 
 
 @pytest.mark.inside
@@ -264,7 +264,7 @@ def test_a_report_has_the_configuration_and_a_log_of_every_node(live, tool):
 
 def shown(node, form, more="", **words):
     """Run a form of the table with these words for its placeholders, and `more` after it."""
-    command = pcs.PLACE.sub(lambda place: words[place[0].strip("…")], form)
+    command = pcs.PLACEHOLDER.sub(lambda place: words[place[0].strip("…")], form)
     return node.check_output(f"{command} {more}", timeout=WAITS["election"])
 
 

@@ -145,7 +145,7 @@ def test_a_solved_chapter_gets_every_point_or_no_grade(new_lab, tmp_path, releas
     ada = Results(out).outcomes["ada"]
     assert [name[:2] for name, part in ada.parts.items() if "0.7.0" in part.error] == withheld
     solved = [path.stem for path in work.glob("0[1-7]*.ipynb") if path.name[:2] not in withheld]
-    assert ada.points == sum(map(maximum_points.points, solved))
+    assert ada.points == sum(map(maximum_points.compute_for_chapter, solved))
 
 
 @pytest.mark.slow
@@ -154,7 +154,7 @@ def test_hand_ins_of_b62ba21_get_every_point(new_lab, tmp_path):
     options = ("--chapters", "04-07", "--out", str(out))
     done = new_lab().halab("grade", str(folder), *options, timeout=9000)
     assert done.ok, done.stdout + done.stderr
-    full = sum(map(maximum_points.points, older_hand_ins.PRINTING))
+    full = sum(map(maximum_points.compute_for_chapter, older_hand_ins.PRINTING))
     points = {student: one.points for student, one in Results(out).outcomes.items()}
     assert points == dict.fromkeys(older_hand_ins.STUDENTS, full)
 

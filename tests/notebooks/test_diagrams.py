@@ -13,7 +13,7 @@ from halab.core.errors import UsageError
 from halab.course import chapters
 from halab.course.variant import rename_nodes_in_notebook
 from halabctl.editions import student_edition
-from halabctl.editions.merging import stamped
+from halabctl.editions.merging import add_stamp
 from halabctl.editions.upgrade import upgrade
 from tests.chromium import chromium
 from tools.diagrams import DIAGRAMS, cells
@@ -114,19 +114,21 @@ def test_an_unknown_diagram_or_cell_changes_nothing(chapter):
 
 
 def test_an_edition_with_other_names_has_the_same_diagram(chapter):
-    made = student_edition.student_chapter(rename_nodes_in_notebook(chapter, "vega"), "02-corosync")
+    made = student_edition.make_student_chapter(
+        rename_nodes_in_notebook(chapter, "vega"), "02-corosync"
+    )
     assert made.cells[1].source == cells.source("token")
 
 
 @pytest.mark.parametrize("before", ["none", "stale"])
 def test_an_update_brings_the_diagram_and_keeps_the_answer(chapter, tmp_path, before):
-    fresh = student_edition.student_chapter(chapter, "02-corosync")
+    fresh = student_edition.make_student_chapter(chapter, "02-corosync")
     old = deepcopy(fresh)
     if before == "none":
         del old.cells[1]
     else:
         old.cells[1].source = cells.source("quorum")
-    old = stamped(old)
+    old = add_stamp(old)
     answer = next(cell for cell in old.cells if chapters.MISSING in cell.source)
     answer.source = answer.source.replace(chapters.MISSING, "needed=2,")
     copy = tmp_path / "02-corosync.ipynb"

@@ -33,14 +33,14 @@ def test_the_sheet_is_current():
 
 
 def test_it_has_every_form_of_crm_and_every_tool_of_the_cluster():
-    assert {pair.crm for pair in pcs.pairs()} <= set(shown())
+    assert {pair.crm for pair in pcs.read_pairs()} <= set(shown())
     tools = set(TOOL.findall("\n".join(sheet.texts().values())))
     assert "crm_mon" in tools
     assert tools - {command.split()[0] for command in shown()} == set()
 
 
 def test_each_pcs_command_comes_from_a_record_or_from_the_chapter_on_pcs():
-    records = "\n".join(f"{pair.pcs}\n{pair.note}" for pair in pcs.pairs())
+    records = "\n".join(f"{pair.pcs}\n{pair.note}" for pair in pcs.read_pairs())
     records += sheet.texts()["14"]  # this chapter has only pcs
     twins = [command for command in shown() if command.startswith("pcs ")]
     assert twins

@@ -62,11 +62,11 @@ def test_each_pcs_form_of_the_table_and_of_the_text_is_run():
     commands = pcs_commands.COMMANDS + arguments("tool")
     for name in test_further.NAMES:
         for cell in test_further.hand_in(name, "crm").cells:
-            commands += pcs.commands(cell.source) if cell.source.startswith("%%node") else []
+            commands += pcs.find_commands(cell.source) if cell.source.startswith("%%node") else []
     run = {pcs.find(command).pcs for command in commands} | set(arguments("shown"))
-    assert {pair.pcs for pair in pcs.pairs() if pair.pcs} - run == set()
+    assert {pair.pcs for pair in pcs.read_pairs() if pair.pcs} - run == set()
 
-    texts = [pair.note for pair in pcs.pairs()]
+    texts = [pair.note for pair in pcs.read_pairs()]
     for name in set(chapters.names()) - set(ON_PCS):
         texts += [cell.source for cell in nbformat.read(chapters.path(name), as_version=4).cells]
     named = set(re.findall(r"`(pcs [^`]+)`", "\n".join(texts)))

@@ -18,7 +18,7 @@ HARMFUL = re.compile(
 
 @every_chapter
 def test_the_outline_has_the_cells_of_a_students_copy(name):
-    copy = student_edition.student_chapter(student_edition.read(name), name)
+    copy = student_edition.make_student_chapter(student_edition.read(name), name)
     steps = outlines.read_steps(name)
     assert [one.cell for one in steps] == [c.id for c in copy.cells if c.cell_type == "code"]
     assert {one.anchor for one in steps} <= {cell.id for cell in copy.cells}
@@ -47,14 +47,14 @@ def test_a_section_needs_only_the_variables_of_the_first_cells(name):
         elif re.search(r"(?m)^## ", cell.source):
             sections.append([])
     for sources in sections:
-        assert not merging._undefined([*first, *sources])
+        assert not merging.find_undefined_names([*first, *sources])
 
 
 @every_chapter
 def test_a_solved_copy_without_the_tags_merges(name):
-    fresh = student_edition.student_chapter(student_edition.read(name), name)
+    fresh = student_edition.make_student_chapter(student_edition.read(name), name)
     solutions = {one.cell: one.solution for one in exercises.list_in_chapter(name)}
-    old = merging.stamped(fresh)
+    old = merging.add_stamp(fresh)
     for cell in old.cells:
         cell.source = solutions.get(cell.id, cell.source)
         cell.metadata.pop("tags", None)
@@ -68,11 +68,11 @@ def test_a_solved_copy_without_the_tags_merges(name):
 
 def test_an_answer_in_commands_does_not_become_the_text_of_a_file():
     name = "11-load-balancing"
-    fresh = student_edition.student_chapter(student_edition.read(name), name)
+    fresh = student_edition.make_student_chapter(student_edition.read(name), name)
     earlier = deepcopy(fresh)
     place = [cell.id for cell in fresh.cells].index(exercises.find("haproxy").cell)
     earlier.cells[place].source = f"%%nodes --exercise haproxy\n{student_edition.STUB}"
-    old = merging.stamped(earlier)
+    old = merging.add_stamp(earlier)
     old.cells[place].source = "%%nodes --exercise haproxy\necho 'listen web' >> haproxy.cfg"
     merged = merging.merge(deepcopy(old), fresh, {old.cells[place].id: ""})
     assert merged.notebook.cells[place].source == old.cells[place].source

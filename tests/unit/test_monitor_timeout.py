@@ -19,7 +19,7 @@ INHERITED = 240_000
 def answered(settings):
     """The timeouts in ms that our answer to the exercise `watch` sets."""
     notebook = nbformat.read(NOTEBOOKS / "06-drills.ipynb", 4)
-    cells = student_edition.with_solutions(
+    cells = student_edition.insert_solutions(
         notebook, student_edition.draw_solutions("06-drills", settings)
     ).cells
     (cell,) = (one for one in cells if "--exercise watch\n" in one.source)

@@ -7,7 +7,7 @@ from halab.grading.report import Report
 from halabctl.checker.export import as_sheet
 from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.job import Outcome
-from halabctl.editions.maximum_points import points as _points_of_checks
+from halabctl.editions.maximum_points import compute_for_chapter as _points_of_checks
 
 #: Canvas adds its assignments up. This one has what overrides add to the chapters, or take away.
 ADJUSTMENT = "HA workbook adjustment"

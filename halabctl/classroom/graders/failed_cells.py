@@ -51,7 +51,7 @@ def find_failed_cells(
         for cell in copies.read_copy(executed).cells:
             name = f'a cell after the exercise "{exercise}"' if exercise else "a cell"
             if cell_matching.is_exercise(cell):
-                exercise = shorten(cell_matching.grade_id(cell))
+                exercise = shorten(cell_matching.get_grade_id(cell))
                 name = f'the cell of the exercise "{exercise}"'
             error, timed_out = _describe_error(cell), _has_timed_out(cell)
             if timed_out or (error and len(failures) < MAX_CELLS and not _is_expected(cell)):
@@ -60,7 +60,7 @@ def find_failed_cells(
                     FailedCell(name=name, source=source, error=error, timed_out=timed_out)
                 )
                 # Nobody has judged a cell that the student added, so its error may be its own.
-                if cell.id not in mistakes and cell_matching.ADDED not in cell.id:
+                if cell.id not in mistakes and cell_matching.ADDED_INFIX not in cell.id:
                     failures[-1].follows_from = last_mistake
             last_mistake = mistakes.get(cell.id, last_mistake)
     return failures

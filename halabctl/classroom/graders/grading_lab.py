@@ -108,7 +108,7 @@ def run_notebook(lab: GradingLab, chapter: str, notebook: str, into: Path) -> No
     scratch, executed = lab.folder / SCRATCH, into / file
     with sandbox.mount_scratch(scratch):
         # The notebook may write to these two folders. It sees nothing else of the job.
-        write_folder(scratch / "in", {file: demonstrations.skipped(notebook, chapter)})
+        write_folder(scratch / "in", {file: demonstrations.skip_ungraded_cells(notebook, chapter)})
         write_folder(scratch / "out", {})
         status = lab.run(
             *("run", "--from", chapter, "--to", chapter),

@@ -8,7 +8,7 @@ from nbformat import NotebookNode
 from halab.course import exercises
 from halab.course.variant import Variant
 from halabctl.editions import answered_cells
-from halabctl.editions.cell_matching import ADDED
+from halabctl.editions.cell_matching import ADDED_INFIX
 
 #: A chapter with an exercise of such a kind is graded by its end state alone.
 END_STATE_KINDS = ("exam", "incident")
@@ -40,7 +40,7 @@ def find_required(notebook: NotebookNode, chapter: str, variant: Variant) -> lis
     all_exercises = exercises.list_in_chapter(chapter)
     if any(exercise.kind in END_STATE_KINDS for exercise in all_exercises):
         return []
-    answered = answered_cells.of(deepcopy(notebook), chapter, variant).answered
+    answered = answered_cells.find_answers(deepcopy(notebook), chapter, variant).answered
     reloads = exercises.find_reloads(chapter)
     required_exercises = []
     for exercise in all_exercises:
@@ -68,7 +68,7 @@ def _find_answer_cells(
     names, own_ids = {part.name for part in parts}, {part.cell for part in parts}
     cells = []
     for cell in notebook.cells:
-        cell_above = cell.id.rpartition(ADDED)[0]
+        cell_above = cell.id.rpartition(ADDED_INFIX)[0]
         if cell.cell_type == "code" and (cell.id in own_ids or places.get(cell_above) in names):
             cells.append(cell)
     return cells

@@ -146,10 +146,10 @@ def build_edition() -> dict[Path, bytes]:
     """
     files = {}
     for name, manifest in manifests.read_all().items():
-        released = student_edition.student_chapter(student_edition.read(name), name)
+        released = student_edition.make_student_chapter(student_edition.read(name), name)
         files[manifest.notebook] = nbformat.writes(released).encode()
         if manifest.folder != NOTEBOOKS:
-            for path, content in own_files.of(manifest, released).items():
+            for path, content in own_files.collect(manifest, released).items():
                 files[manifest.folder / path] = content
         elif (manifest_file := manifest.notebook.with_suffix(".toml")).exists():
             files[manifest_file] = manifest_file.read_bytes()

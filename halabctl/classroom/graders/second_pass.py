@@ -28,7 +28,7 @@ from halabctl.classroom.graders.remote_kernel import RemoteKernel, start_kernel
 from halabctl.classroom.graders.required_exercises import RequiredExercise, find_required
 from halabctl.classroom.job import Job
 from halabctl.editions import demonstrations, student_edition
-from halabctl.editions.cell_matching import released_copy
+from halabctl.editions.cell_matching import make_released_copy
 from halabctl.root_side.broker import snapshot_cache
 from halabctl.run import snapshots
 
@@ -45,7 +45,7 @@ class SecondPass:
 
     def __init__(self, first: GradingLab, job: Job, chapter: str, held_back: Path | None) -> None:
         self.first, self.job, self.chapter, self.held_back = first, job, chapter, held_back
-        text = demonstrations.skipped(job.notebooks[chapter], chapter)
+        text = demonstrations.skip_ungraded_cells(job.notebooks[chapter], chapter)
         self.notebook = nbformat.reads(text, 4)
         self.required = find_required(self.notebook, chapter, job.variant)
         _override_parameters(self.notebook, _find_opening_cells(chapter, job.variant.node_name))
@@ -182,7 +182,9 @@ class _EndedEarly(Exception):
 
 def _find_opening_cells(chapter: str, node_name: str) -> list[str]:
     """Return the texts of the given cells that only connect a notebook to its lab."""
-    cells = [cell for cell in released_copy(chapter, node_name).cells if cell.cell_type == "code"]
+    cells = [
+        cell for cell in make_released_copy(chapter, node_name).cells if cell.cell_type == "code"
+    ]
     return [
         cell.source
         for cell in cells[:2]
@@ -204,5 +206,5 @@ def _override_parameters(notebook: nbformat.NotebookNode, given: list[str]) -> N
 def _extract_solutions(complete: nbformat.NotebookNode) -> dict[str, str]:
     """Return the id of each cell with a solution -> its text, without a teacher's hidden tests."""
     hidden = solution_markers.match_parts("HIDDEN TESTS", "MARK SCHEME")
-    solutions = student_edition.solutions_in(complete)
+    solutions = student_edition.find_solutions(complete)
     return {cell_id: hidden.sub("", text) for cell_id, text in solutions.items()}

@@ -270,9 +270,9 @@ def summarize(file: HandInFile) -> NotebookSummary:
     notebook = copies.read_copy(data)
     variant = Variant.from_notebook(notebook)
     chapter = copies.identify_chapter(notebook, variant.node_name)
-    given = answered_cells.untouched(notebook, chapter, variant.node_name)
+    given = answered_cells.find_untouched_code(notebook, chapter, variant.node_name)
     withheld = copies.upgrade_old_edition(notebook, chapter, variant).withheld
-    answers = answered_cells.of(notebook, chapter, variant)
+    answers = answered_cells.find_answers(notebook, chapter, variant)
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
     optional = _find_optional_exercises(chapter, code)
     return NotebookSummary(
@@ -304,7 +304,7 @@ def is_typed_into(cell: NotebookNode) -> bool:
     """Tell whether a student has typed code into a check's cell, which some editors allow."""
     if cell.cell_type != "code" or not cell_matching.is_locked(cell):
         return False
-    lines = copies.CHECK.sub("", cell.source).splitlines()
+    lines = copies.CHECK_CELL.sub("", cell.source).splitlines()
     return any(line.partition("#")[0].strip() for line in lines)
 
 
@@ -315,7 +315,9 @@ def _find_ignored_code(data: bytes) -> tuple[str, ...]:
     """
     run = set(copies.make_copy(data).code_texts)
     typed = filter(is_typed_into, copies.read_copy(data).cells)
-    return tuple(cell_matching.grade_id(cell) for cell in typed if cell.source.strip() not in run)
+    return tuple(
+        cell_matching.get_grade_id(cell) for cell in typed if cell.source.strip() not in run
+    )
 
 
 def _find_shortcuts(code: list[NotebookNode], chapter: str, untouched: set[str]) -> tuple[str, ...]:
@@ -344,7 +346,7 @@ def _find_shortcuts(code: list[NotebookNode], chapter: str, untouched: set[str])
 def _find_given_lines(chapter: str) -> set[str]:
     """Return the lines that the student edition of a chapter runs itself."""
     lines = set()
-    for cell in cell_matching.released_copy(chapter, Variant().node_name).cells:
+    for cell in cell_matching.make_released_copy(chapter, Variant().node_name).cells:
         if cell.cell_type == "code":
             lines |= _find_executed_lines(cell.source)
     return lines

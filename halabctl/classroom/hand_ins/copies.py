@@ -27,19 +27,19 @@ from halab.course import chapters
 from halab.course.variant import Variant
 from halabctl.editions import student_edition
 from halabctl.editions.cell_matching import (
-    ADDED,
-    CHECK,
-    SHARE,
-    grade_id,
+    ADDED_INFIX,
+    CHECK_CELL,
+    MIN_SHARE,
+    get_grade_id,
     is_exercise,
     is_locked,
-    keys_of,
+    list_keys,
     look_up,
+    make_released_copy,
     match_cells,
-    released_copy,
-    shares_of,
+    measure_shares,
 )
-from halabctl.editions.merging import Stamp, as_stamped, merge
+from halabctl.editions.merging import Stamp, is_unchanged, merge
 from halabctl.migrations import notebooks
 
 UNREADABLE = "Jupyter cannot open the file as a notebook"
@@ -100,7 +100,7 @@ def make_copy_from_results(text: str, chapter: str, variant: Variant) -> Copy:
 
 def _fit_into_release(handed_in: NotebookNode, chapter: str, variant: Variant) -> Copy:
     """Put the code of a handed-in notebook into the release of its chapter."""
-    release = released_copy(chapter, variant.node_name)
+    release = make_released_copy(chapter, variant.node_name)
     copy = upgrade_old_edition(handed_in, chapter, variant)
     result = deepcopy(release)
     if not _is_ours(chapter) and _has_other_code(handed_in, release.cells):
@@ -124,11 +124,11 @@ def upgrade_old_edition(handed_in: NotebookNode, chapter: str, variant: Variant)
     unchanged = Copy(chapter, variant, handed_in)
     if not _is_ours(chapter):
         return unchanged
-    release, stamp = released_copy(chapter, variant.node_name), Stamp.on(handed_in)
+    release, stamp = make_released_copy(chapter, variant.node_name), Stamp.read_from(handed_in)
     metadata = handed_in.metadata.get("halab")
     version = metadata.get("version") if isinstance(metadata, dict) else None
     may_be_todays = version in (None, student_edition.SERIES)
-    if may_be_todays and stamp and stamp == Stamp.of(release):
+    if may_be_todays and stamp and stamp == Stamp.compute(release):
         return unchanged
     edition_code = notebooks.find_closest_edition(handed_in, release, chapter)
     todays_code = _digest_todays_code(chapter, variant.node_name)
@@ -153,12 +153,12 @@ def _is_ours(chapter: str) -> bool:
 
 @cache
 def _digest_todays_code(chapter: str, node_name: str) -> dict[str, str]:
-    return notebooks.digest_code_cells(released_copy(chapter, node_name))
+    return notebooks.digest_code_cells(make_released_copy(chapter, node_name))
 
 
 @cache
 def _read_solutions(chapter: str, node_name: str) -> dict[str, str]:
-    return student_edition.solutions_in(student_edition.read(chapter, node_name))
+    return student_edition.find_solutions(student_edition.read(chapter, node_name))
 
 
 def _sanitize(notebook: NotebookNode, stamp: Stamp | None) -> NotebookNode:
@@ -173,7 +173,7 @@ def _sanitize(notebook: NotebookNode, stamp: Stamp | None) -> NotebookNode:
         marks = {
             "solution": is_exercise(cell),
             "locked": is_locked(cell),
-            "grade_id": grade_id(cell),
+            "grade_id": get_grade_id(cell),
         }
         metadata = {"nbgrader": marks, "halab": {key: value and str(value) for key, value in about}}
         kind = "code" if is_exercise(cell) else cell.cell_type
@@ -186,9 +186,9 @@ def _sanitize(notebook: NotebookNode, stamp: Stamp | None) -> NotebookNode:
 def _has_other_code(notebook: NotebookNode, release: list[NotebookNode]) -> bool:
     """Tell whether a teacher has changed the chapter's code since this copy was made."""
     code = [cell for cell in release if cell.cell_type == "code" and not is_locked(cell)]
-    if stamp := Stamp.on(notebook):
+    if stamp := Stamp.read_from(notebook):
         removed = stamp.cells.keys() - {cell.id for cell in release}
-        return bool(removed) or not all(as_stamped(cell, stamp) for cell in code)
+        return bool(removed) or not all(is_unchanged(cell, stamp) for cell in code)
     texts = {cell.source.strip() for cell in notebook.cells}
     return any(cell.source.strip() not in texts for cell in code if not is_exercise(cell))
 
@@ -197,7 +197,7 @@ def _rearrange(cells: list[NotebookNode], like: list[NotebookNode]) -> None:
     """Sort a release's cells into the order of a student's copy. Cells that it lacks stay put."""
     order: dict = {}  # what identifies a cell -> its first position in the copy
     for position, cell in reversed(list(enumerate(like))):
-        order |= dict.fromkeys(keys_of(cell), position)
+        order |= dict.fromkeys(list_keys(cell), position)
     places = [place for place, cell in enumerate(cells) if look_up(order, cell) is not None]
     ordered = sorted((cells[place] for place in places), key=lambda cell: look_up(order, cell) or 0)
     for place, cell in zip(places, ordered, strict=True):
@@ -214,8 +214,8 @@ def _find_newer_cells(
     """
     code = [cell for cell in release if cell.cell_type == "code" and not is_locked(cell)]
     absent = [cell for cell in code if cell.id not in student_code]
-    if stamp := Stamp.on(notebook):
-        return {cell.id for cell in absent if not as_stamped(cell, stamp)}
+    if stamp := Stamp.read_from(notebook):
+        return {cell.id for cell in absent if not is_unchanged(cell, stamp)}
     given = [cell for cell in code if cell.id in student_code and not is_exercise(cell)]
     is_older_copy = any(student_code[cell.id].strip() != cell.source.strip() for cell in given)
     return {cell.id for cell in absent if is_older_copy}
@@ -236,7 +236,7 @@ def _insert_student_code(
         if not is_locked(cell):
             cells.append(cell)
         for number, source in enumerate(added[cell.id], 1):
-            cells.append(new_code_cell(source, id=f"{cell.id}{ADDED}{number}"))
+            cells.append(new_code_cell(source, id=f"{cell.id}{ADDED_INFIX}{number}"))
     return cells
 
 
@@ -311,12 +311,12 @@ def _refuse_malformed(cell: NotebookNode) -> None:
 
 def identify_chapter(notebook: NotebookNode, node_name: str) -> str:
     """Return the chapter with the most cells in common. Raises StudentError when there is none."""
-    shares = shares_of(notebook, node_name, chapters.names())
+    shares = measure_shares(notebook, node_name, chapters.names())
     best = max(shares, key=shares.__getitem__)
-    if shares[best] >= SHARE:
+    if shares[best] >= MIN_SHARE:
         return best
     for cell in reversed(notebook.cells):  # another version ends with the same checks
-        match = CHECK.fullmatch(cell.source.strip())
+        match = CHECK_CELL.fullmatch(cell.source.strip())
         if match and match[1] in shares:
             return match[1]
     raise StudentError("the notebook is not a chapter of this course")
@@ -329,4 +329,4 @@ def _describe_missing_exercises(
     for cell in release:
         is_practice = cell.metadata.get("halab", {}).get("kind") == "practice"
         if is_exercise(cell) and cell.id not in student_code and not is_practice:
-            yield f"the cell of the exercise {grade_id(cell)} is missing"
+            yield f"the cell of the exercise {get_grade_id(cell)} is missing"

@@ -44,7 +44,11 @@ def find_traces(own_cells: Iterable[str], chapter: str) -> Traces:
 @cache
 def _read_course(chapter: str) -> str:
     """Return the text of all chapters as students get them, and of this one's solutions."""
-    texts = [text for name in chapters.names() for text, _ in cell_matching.marks_of(name)]
+    texts = [
+        text
+        for name in chapters.names()
+        for text, _ in cell_matching.list_texts_and_grade_ids(name)
+    ]
     texts += [cell.source for cell in student_edition.read(chapter).cells]
     return " ".join(" ".join(texts).split())
 

@@ -32,7 +32,9 @@ def describe_missing_files(folder: Path, notebooks: dict[str, Path]) -> list[str
     neighbours = sorted(path for path in folder.iterdir() if not OURS.fullmatch(path.name))
     sentences = []
     for chapter, cells in code.items():
-        answers = re.sub(r"(?m)^[ \t]*#.*", "", "\n".join(answered_cells.own_texts(cells, chapter)))
+        answers = re.sub(
+            r"(?m)^[ \t]*#.*", "", "\n".join(answered_cells.find_own_texts(cells, chapter))
+        )
         names = [path.name for path in neighbours if _is_needed(answers, path, all_code)]
         paths_read = set(re.findall(f"(?m){READS}({OWN_PATH})", answers))
         given_text = _read_given_text(chapter)
@@ -48,7 +50,7 @@ def describe_missing_files(folder: Path, notebooks: dict[str, Path]) -> list[str
 def _read_given_text(chapter: str) -> str:
     """Return the text and the code of a chapter, which name the files that it provides."""
     code = chapters.all_manifests()[chapter].code
-    texts = [text for text, _ in cell_matching.marks_of(chapter)]
+    texts = [text for text, _ in cell_matching.list_texts_and_grade_ids(chapter)]
     return "\n".join([*texts, code.read_text() if code.exists() else ""])
 
 

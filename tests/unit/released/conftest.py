@@ -8,7 +8,7 @@ import pytest
 from halab.core import manifests
 from halabctl.editions import student_edition
 
-STUDENT_CHAPTER = student_edition.student_chapter
+STUDENT_CHAPTER = student_edition.make_student_chapter
 #: The name and the text of a complete chapter -> its student edition, pickled.
 MADE = {}
 
@@ -25,4 +25,4 @@ def each_edition_is_made_once(monkeypatch: pytest.MonkeyPatch) -> None:
             MADE[key] = pickle.dumps(STUDENT_CHAPTER(notebook, chapter))
         return pickle.loads(MADE[key])  # each caller may change its own copy
 
-    monkeypatch.setattr(student_edition, "student_chapter", student_chapter)
+    monkeypatch.setattr(student_edition, "make_student_chapter", student_chapter)

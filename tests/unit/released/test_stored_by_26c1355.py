@@ -24,7 +24,7 @@ def test_an_update_leaves_only_removed_predictions_in_the_old_copy(work, tmp_pat
     nbformat.write(old, tmp_path / f"{chapter}.ipynb")
     note = work_copies.provide(tmp_path, chapter, "pacemaker", "student")
     new = {cell.id: cell.source for cell in read(tmp_path, chapter).cells}
-    fresh = [cell.id for cell in cell_matching.released_copy(chapter, "pacemaker").cells]
+    fresh = [cell.id for cell in cell_matching.make_released_copy(chapter, "pacemaker").cells]
     assert new.pop("a1b2c3d4") == "A note of my own." and list(new) == fresh
     answers = [cell for cell in old.cells if cell_matching.is_exercise(cell)]
     gone = [cell for cell in answers if cell.id not in new]
@@ -70,7 +70,7 @@ def test_a_name_that_is_gone_withholds_the_grade_but_a_typo_does_not(work, chapt
     tool, label = ("heir", "bad network") if chapter == "06-drills" else ("timed_boot", "duel")
     old, today = (
         read(work, chapter),
-        merging.stamped(cell_matching.released_copy(chapter, "pacemaker")),
+        merging.add_stamp(cell_matching.make_released_copy(chapter, "pacemaker")),
     )
     for notebook in (old, today):
         notebook.cells.append(nbformat.v4.new_code_cell(own.format(tool=tool, label=label)))

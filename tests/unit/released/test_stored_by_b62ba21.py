@@ -50,7 +50,7 @@ def code(notebook):
 
 def assert_merged(old, copy):
     """The grader runs each answer that gives points, and of the given cells only today's."""
-    today = code(cell_matching.released_copy(copy.chapter, "pacemaker"))
+    today = code(cell_matching.make_released_copy(copy.chapter, "pacemaker"))
     for cell in old.cells:
         if not cell_matching.is_exercise(cell):
             assert cell.source.strip() in today or cell.source.strip() not in copy.code_texts
@@ -69,7 +69,8 @@ def test_an_update_keeps_every_answer_under_the_new_first_line(work, tmp_path, c
     assert "stays as it is" not in work_copies.provide(tmp_path, chapter, "pacemaker", "student")
     new = {cell.id: cell.source for cell in read(tmp_path, chapter).cells}
     fresh = {
-        cell.id: cell.source for cell in cell_matching.released_copy(chapter, "pacemaker").cells
+        cell.id: cell.source
+        for cell in cell_matching.make_released_copy(chapter, "pacemaker").cells
     }
     for cell in filter(cell_matching.is_exercise, old.cells):
         if "prediction" in cell.metadata.halab and cell.id not in fresh:
@@ -85,7 +86,7 @@ def test_an_update_keeps_every_answer_under_the_new_first_line(work, tmp_path, c
 @pytest.mark.lengthy
 def test_the_answer_to_rejoin_stays_python_and_waits_for_the_node(hand_ins):
     ran = copies.make_copy(saved(read(hand_ins / "merged", "04-virtual-ip"))).code_texts
-    assert "home.start()\nhome.wait_for_ssh()" + merging.WAIT in ran
+    assert "home.start()\nhome.wait_for_ssh()" + merging.WAIT_CODE in ran
     assert "home, survivor = lab.nodes[0]" in ran[2]
 
 

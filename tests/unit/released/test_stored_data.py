@@ -52,7 +52,9 @@ def test_work_keeps_every_answer_and_gets_the_present_text(release, settings, tm
         assert answers and all(text in now for text in [*answers, "A note of my own."])
         newest = work / f"{old.stem}-new.ipynb"
         texts = {cell.source for cell in cells(newest if newest.exists() else work / old.name)}
-        for cell in student_edition.student_chapter(student_edition.read(old.stem), old.stem).cells:
+        for cell in student_edition.make_student_chapter(
+            student_edition.read(old.stem), old.stem
+        ).cells:
             assert cell.source in texts or chapters.MISSING in cell.source
     welcome = (work / WELCOME).read_text()
     for kept in work.glob(f"{release}/*.ipynb"):

@@ -151,5 +151,5 @@ def test_any_marker_is_an_exercise_or_an_error_that_names_the_cell(about: object
 def test_any_text_of_a_cell_has_a_students_edition(data: st.DataObject) -> None:
     text = "**Exercise: x** **Predict**\n" + SOLVED + "\ncrm configure show\ncrm node standby a | b"
     cells = [new_markdown_cell(data.draw(damaged(text))), new_code_cell(data.draw(damaged(text)))]
-    made = student_edition.student_chapter(new_notebook(cells=cells), "02-corosync")
+    made = student_edition.make_student_chapter(new_notebook(cells=cells), "02-corosync")
     assert len(made.cells) >= 2

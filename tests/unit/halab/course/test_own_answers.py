@@ -27,7 +27,7 @@ def test_a_fetched_file_is_an_answer_once_it_is_changed(added, blanks):
         f"%%node web01 --file /etc/x --exercise link --fetched {compute_fingerprint(text, 'web')}"
     )
     notebook = solved(chapter, variant, link=f"{head}\n{text}{added}")
-    assert answered_cells.of(notebook, chapter, variant).blank == blanks
+    assert answered_cells.find_answers(notebook, chapter, variant).blank == blanks
 
 
 def test_our_given_line_does_not_begin_a_chapter():
@@ -35,7 +35,7 @@ def test_our_given_line_does_not_begin_a_chapter():
     for cell in notebook.cells:
         if cell.id == exercises.find("favourite").cell:
             cell.source = cell.source.replace(chapters.MISSING, "")
-    answers = answered_cells.of(notebook, "04-virtual-ip", Variant())
+    answers = answered_cells.find_answers(notebook, "04-virtual-ip", Variant())
     assert not answers.answered and not answers.own
 
 

@@ -22,7 +22,7 @@ def one():
 
 @pytest.fixture
 def notebook(one):
-    return deepcopy(cell_matching.released_copy(one.chapter, "pacemaker"))
+    return deepcopy(cell_matching.make_released_copy(one.chapter, "pacemaker"))
 
 
 @pytest.fixture
@@ -57,15 +57,17 @@ def test_a_blank_one_does_not_stop_a_student_who_runs_all_cells(cell, monkeypatc
 
 
 def test_it_is_neither_missing_nor_an_answer_in_a_hand_in(one, notebook, cell):
-    assert one.name not in answered_cells.of(notebook, one.chapter, Variant()).blank
+    assert one.name not in answered_cells.find_answers(notebook, one.chapter, Variant()).blank
     cell.source = one.solution
-    assert not answered_cells.of(notebook, one.chapter, Variant()).answered
+    assert not answered_cells.find_answers(notebook, one.chapter, Variant()).answered
     notebook.cells.remove(cell)
     assert copies.make_copy(json.dumps(notebook).encode()).notes == ()
 
 
 def test_the_examination_accepts_it_only_without_checks(one, cell):
     record = chapters.all_manifests()[one.chapter]
-    assert not list(examination.in_exercise(record, [cell], {}))
+    assert not list(examination.find_slips_in_exercise(record, [cell], {}))
     cell.metadata.halab.checks = ["page"]
-    assert "a practice has no checks" in next(examination.in_exercise(record, [cell], {}))
+    assert "a practice has no checks" in next(
+        examination.find_slips_in_exercise(record, [cell], {})
+    )

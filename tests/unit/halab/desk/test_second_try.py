@@ -206,7 +206,7 @@ def test_the_fail_counts_of_one_resource_are_found():
 )
 def test_a_split_answer_is_graded_as_it_ran_for_the_student(old, output, flag):
     notebook, line = (
-        deepcopy(cell_matching.released_copy("05-apache", "pacemaker")),
+        deepcopy(cell_matching.make_released_copy("05-apache", "pacemaker")),
         "--exercise website",
     )
     for cell in notebook.cells if old else ():
@@ -272,8 +272,8 @@ def test_an_old_group_takes_no_member_from_a_later_one(configuration):
 
 @pytest.mark.parametrize(("name", "flag"), [("head-start", " --keep"), ("pair", "")])
 def test_an_update_and_the_grader_keep_what_a_second_cell_meant(name, flag):
-    fresh = cell_matching.released_copy("14-two-nodes", "pacemaker")
-    old, line = merging.stamped(fresh), f"%%node pacemaker01 --exercise {name}"
+    fresh = cell_matching.make_released_copy("14-two-nodes", "pacemaker")
+    old, line = merging.add_stamp(fresh), f"%%node pacemaker01 --exercise {name}"
     for cell in old.cells:
         cell.metadata.get("halab", {}).pop("changes", None)
         if "--exercise pair" in cell.source:

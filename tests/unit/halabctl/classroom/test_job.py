@@ -15,7 +15,7 @@ ONE, TWO = "01-environment", "02-corosync"
 
 
 def notebook(chapter: str, name: str = "") -> HandInFile:
-    edition = student_edition.student_chapter(student_edition.read(chapter), chapter)
+    edition = student_edition.make_student_chapter(student_edition.read(chapter), chapter)
     text = nbformat.writes(edition).replace("your_answer_is_missing", "mine")
     return HandInFile(PurePosixPath("class/alice", name or f"{chapter}.ipynb"), text.encode)
 
@@ -48,7 +48,7 @@ def test_chapters_that_are_not_graded_are_left_out() -> None:
 
 def test_the_roster_completes_a_variant_whose_metadata_an_editor_removed() -> None:
     own, roster = Variant.for_student("alice"), [Student("alice", frozenset())]
-    edition = student_edition.student_chapter(student_edition.read(ONE, own.node_name), ONE)
+    edition = student_edition.make_student_chapter(student_edition.read(ONE, own.node_name), ONE)
     edition.metadata = {}
     stripped = HandInFile(PurePosixPath("a.ipynb"), nbformat.writes(edition).encode)
     assert job_of(HandIn("alice", [stripped]), [ONE], roster).variant == own
@@ -56,7 +56,7 @@ def test_the_roster_completes_a_variant_whose_metadata_an_editor_removed() -> No
 
 
 def test_a_note_says_when_the_ignored_copy_has_more_answers() -> None:
-    edition = student_edition.student_chapter(student_edition.read(ONE), ONE)
+    edition = student_edition.make_student_chapter(student_edition.read(ONE), ONE)
     text = nbformat.writes(edition).replace("your_answer_is_missing", "mine", 1)
     begun = HandInFile(PurePosixPath("class/alice/a.ipynb"), text.encode)
     (note,) = job(begun, notebook(ONE, "final/a.ipynb"), chapters=[ONE]).notes

@@ -2,7 +2,7 @@ import nbformat
 import pytest
 
 from halab.course import chapters
-from halabctl.editions.callouts import add_boxes, boxed
+from halabctl.editions.callouts import add_boxes, put_in_boxes
 
 BOX = "<div style="
 
@@ -16,14 +16,14 @@ BOX = "<div style="
     ],
 )
 def test_a_marked_paragraph_gets_a_box_and_its_neighbours_do_not(marked: str) -> None:
-    before, box, inside, end, after = boxed(f"Before.\n\n{marked}\n\nAfter.").split("\n\n")
+    before, box, inside, end, after = put_in_boxes(f"Before.\n\n{marked}\n\nAfter.").split("\n\n")
     assert (before, inside, end, after) == ("Before.", marked, "</div>", "After.")
     assert box.startswith(BOX)
 
 
 def test_a_deliberate_failure_and_the_prediction_in_it_get_a_box_each() -> None:
     text = "## Break it: no rule\n\nWe remove the rule. **Predict** what happens.\n\nLook:"
-    heading, *boxes, after = boxed(text).split("\n\n")
+    heading, *boxes, after = put_in_boxes(text).split("\n\n")
     assert (heading, after) == ("## Break it: no rule", "Look:")
     assert boxes[1::3] == ["We remove the rule.", "**Predict** what happens."]
     assert boxes[0] != boxes[3], "the boxes have different colours"
@@ -31,7 +31,7 @@ def test_a_deliberate_failure_and_the_prediction_in_it_get_a_box_each() -> None:
 
 def test_other_text_stays_as_it_is() -> None:
     text = "# A title\n\n**Goal.** Three machines.\n\n```\n\ncode\n```"
-    assert boxed(text) == text
+    assert put_in_boxes(text) == text
 
 
 @pytest.mark.parametrize("name", chapters.names())

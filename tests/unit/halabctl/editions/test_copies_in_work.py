@@ -167,7 +167,7 @@ def test_a_damaged_copy_is_named_and_stays(course):
 
 def test_an_edition_keeps_its_names_and_its_settings(course):
     variant = Variant.for_student("ada")
-    made = student_edition.student_chapter(student_edition.read(NAME, variant.node_name), NAME)
+    made = student_edition.make_student_chapter(student_edition.read(NAME, variant.node_name), NAME)
     made.metadata["halab"] |= variant.model_dump()
     nbformat.write(made, course.copy)
     course.correct("01-09", "-w", "--write")

@@ -10,7 +10,7 @@ from halab.course import chapters
 from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import copies
 from halabctl.editions import demonstrations, lessons, merging, student_edition
-from halabctl.editions.cell_matching import released_copy
+from halabctl.editions.cell_matching import make_released_copy
 from tests.lengthy import lengthy_except
 from tests.live.hand_ins import blank, solved
 
@@ -28,7 +28,9 @@ def tagged(chapter):
 def graded(notebook):
     """The notebook as a grading runs it."""
     copy = copies.make_copy(nbformat.writes(notebook).encode())
-    made = nbformat.reads(demonstrations.skipped(nbformat.writes(copy.notebook), copy.chapter), 4)
+    made = nbformat.reads(
+        demonstrations.skip_ungraded_cells(nbformat.writes(copy.notebook), copy.chapter), 4
+    )
     nbformat.validate(made)
     return made
 
@@ -72,7 +74,7 @@ def test_a_blank_hand_in_skips_the_tagged_cells(chapter):
 @pytest.mark.parametrize("chapter", WITH_TAGS)
 def test_no_cell_that_runs_needs_a_name_from_a_skipped_one(chapter):
     code = [one.source for one in graded_solved(chapter).cells if one.cell_type == "code"]
-    assert not merging._too_early(code)
+    assert not merging._find_names_used_too_early(code)
 
 
 def test_the_executed_notebook_shows_the_code_that_did_not_run():
@@ -99,7 +101,7 @@ def test_the_cell_that_an_exercise_repairs_runs(chapter, needed):
 
 @pytest.mark.parametrize("source", ["print(outages)", "x = 1", "!ls", "%%time\nprobe.longest"])
 def test_added_python_may_need_any_cell(source):
-    assert demonstrations._may_need_any_cell(source, given="")
+    assert demonstrations._may_need_any_cell(source, given_text="")
 
 
 def test_added_python_skips_nothing():
@@ -117,7 +119,7 @@ def test_added_python_skips_nothing():
     ],
 )
 def test_an_edited_given_cell_or_an_answer_with_other_python_may_need_any_cell(chapter, id, source):
-    given = cell(released_copy(chapter, Variant().node_name), id).source.strip()
+    given = cell(make_released_copy(chapter, Variant().node_name), id).source.strip()
     assert demonstrations._may_need_any_cell(source, given)
 
 

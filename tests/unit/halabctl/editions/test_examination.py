@@ -40,7 +40,7 @@ from tests.lengthy import lengthy_except
 pytestmark = pytest.mark.usefixtures("forked_checker")
 
 TOY = Path(__file__).parents[3] / "toy"
-MARKS_OF = cell_matching.marks_of
+MARKS_OF = cell_matching.list_texts_and_grade_ids
 SOLVED = f"{BEGIN}\nSECRET\n{END}"
 CASES = """import pytest
 @pytest.mark.check(points=2)
@@ -66,7 +66,7 @@ def read_with(*cells):
     notebook.cells[5:5] = cells
     path.write_text(json.dumps(notebook))
     complete, slips = notebook_file.load(path)
-    return slips, json.dumps(student_edition.student_chapter(complete, path.stem))
+    return slips, json.dumps(student_edition.make_student_chapter(complete, path.stem))
 
 
 class Desk:
@@ -119,7 +119,7 @@ def real(tmp_path, monkeypatch):
     desk = Desk(tmp_path)
     monkeypatch.setenv("HALAB_COURSE", str(desk.folder))
     monkeypatch.setattr(exercises.this_kernel, "chapter", "")
-    monkeypatch.setattr(cell_matching, "marks_of", marks_of)
+    monkeypatch.setattr(cell_matching, "list_texts_and_grade_ids", marks_of)
     forget_chapters()
     yield desk
     forget_chapters()
@@ -129,7 +129,7 @@ def real(tmp_path, monkeypatch):
 def desk(real, monkeypatch):
     """Saves the start of pytest."""
     listed = maximum_points.Listing({"50-motd/warning": {"points": 3}}, [], {})
-    monkeypatch.setattr(maximum_points, "listed", lambda modules: listed)
+    monkeypatch.setattr(maximum_points, "list_checks", lambda modules: listed)
     return real
 
 
@@ -315,8 +315,8 @@ def test_names_may_have_digits_capitals_and_underscores_and_each_case_counts(rea
     name = "51-IPv6_a-b"
     shutil.copy(real.path, real.folder / f"{name}.ipynb")
     (real.folder / "test_51_IPv6_a_b.py").write_text(CASES)
-    assert name in runner.list_chapters() and maximum_points.points(name) == 5
-    TypeAdapter(list[verbs.CheckName]).validate_python(list(maximum_points.checks([name])))
+    assert name in runner.list_chapters() and maximum_points.compute_for_chapter(name) == 5
+    TypeAdapter(list[verbs.CheckName]).validate_python(list(maximum_points.collect_checks([name])))
     TypeAdapter(verbs.ChapterName).validate_python(name)
     TypeAdapter(verbs.KeptName).validate_python(f"{name}-{'0' * 12}")
     TypeAdapter(verbs.Reason).validate_python(f"halab reset {name}")

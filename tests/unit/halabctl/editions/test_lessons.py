@@ -26,7 +26,7 @@ def play(about, settings, tmp_path, monkeypatch):
     def play(cells, *, reset=True, problem=None):
         notebook = new_notebook(cells=[new_markdown_cell("# A chapter")])
         for word in cells.split():
-            tags = [lessons.TAG] * word.endswith("*")
+            tags = [lessons.SKIP_IN_RESET] * word.endswith("*")
             notebook.cells.append(new_code_cell(word.rstrip("*"), metadata={"tags": tags}))
         nbformat.write(notebook, tmp_path / f"{NAME}.ipynb")
         run = chain.Run(Lab(settings), [NAME], folder=tmp_path / "run")
@@ -89,15 +89,17 @@ def test_the_disks_of_an_unhealthy_cluster_are_not_kept(play):
 @pytest.mark.parametrize("name", REQUIRED)
 def test_the_cells_of_a_reset_need_no_name_from_a_lesson(name):
     notebook = student_edition.read(name)
-    cells = lessons.building_cells(notebook)
+    cells = lessons.list_building_cells(notebook)
     assert "parameters" in cells[0].metadata.tags and any(map(lessons.is_lesson, notebook.cells))
     for end in range(1, len(cells) + 1):
-        assert not merging._undefined(cell.source for cell in cells[:end]), cells[end - 1].id
+        assert not merging.find_undefined_names(cell.source for cell in cells[:end]), cells[
+            end - 1
+        ].id
 
 
 def test_a_reset_grades_the_first_chapter():
     """Its check runs `apt-get update` on every node, and an answer in the exam may rely on that."""
-    last = lessons.building_cells(student_edition.read(REQUIRED[0]))[-1]
+    last = lessons.list_building_cells(student_edition.read(REQUIRED[0]))[-1]
     assert last.source.startswith("halab.check(")
 
 
@@ -105,11 +107,11 @@ def test_a_reset_grades_the_first_chapter():
 def test_an_edition_is_the_same_with_and_without_the_tags(name):
     """So copies from before the tags merge as they did, and no hand-in has one."""
     marked, plain = student_edition.read(name), student_edition.read(name)
-    tags = (lessons.TAG, lessons.FOR_SHOW)
+    tags = (lessons.SKIP_IN_RESET, lessons.FOR_SHOW)
     for cell in filter(lessons.is_lesson, plain.cells):
         cell.metadata.tags = [tag for tag in cell.metadata.tags if tag not in tags]
         if not cell.metadata.tags:
             del cell.metadata["tags"]
-    made = student_edition.student_chapter(marked, name)
-    assert made == student_edition.student_chapter(plain, name)
+    made = student_edition.make_student_chapter(marked, name)
+    assert made == student_edition.make_student_chapter(plain, name)
     assert not any(tag in nbformat.writes(made) for tag in tags)

@@ -8,7 +8,7 @@ import pytest
 from nbformat.v4 import new_code_cell, new_markdown_cell, new_notebook, new_output, new_raw_cell
 
 from halabctl.editions import student_edition
-from halabctl.editions.merging import stamped
+from halabctl.editions.merging import add_stamp
 from halabctl.editions.upgrade import upgrade
 
 PICTURE = {"mine.png": {"image/png": "bWluZQ=="}}
@@ -31,7 +31,7 @@ class Update:
         self.give_out()
 
     def give_out(self):
-        self.old = stamped(student_edition.without_solutions(self.complete))
+        self.old = add_stamp(student_edition.remove_solutions(self.complete))
 
     def mine(self, name):
         return cell(self.old, name)
@@ -44,7 +44,7 @@ class Update:
         self.path.write_text(json.dumps(self.old))
         self.ours("01-end").source = "The new end"
         self.kept = "Your old copy is" in upgrade(
-            self.path, student_edition.without_solutions(self.complete), self.complete
+            self.path, student_edition.remove_solutions(self.complete), self.complete
         )
         new = nbformat.read(self.path, as_version=4)
         nbformat.validate(new)

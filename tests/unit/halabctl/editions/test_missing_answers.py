@@ -31,7 +31,7 @@ def new_kernel():
 
 def save(folder, name=ONE, *, answer="", added_at=None, nodes="pacemaker"):
     """Write chapter 01. `added_at` counts cells from the stub of `resolver`."""
-    notebook = deepcopy(cell_matching.released_copy(ONE, nodes))
+    notebook = deepcopy(cell_matching.make_released_copy(ONE, nodes))
     stub = [cell.id for cell in notebook.cells].index(exercises.find("resolver").cell)
     notebook.cells[stub].source = answer or notebook.cells[stub].source
     if added_at is not None:
@@ -44,7 +44,7 @@ def save(folder, name=ONE, *, answer="", added_at=None, nodes="pacemaker"):
 
 def note(folder):
     """The note, without the process that a kernel starts for it if a notebook has a stub."""
-    text = missing_answers.note(folder, ONE, ["resolver"])
+    text = missing_answers.make_note(folder, ONE, ["resolver"])
     if text:
         asked = [exercises.find("resolver")]
         assert any(hand_in_note._has_stub(path, asked) for path in folder.glob("*.ipynb"))
@@ -59,26 +59,26 @@ def table(verdict="passed"):
 @pytest.mark.parametrize("chapter", lengthy_except(chapters.names(), ONE, "13-membership"))
 def test_every_stub_gets_the_note_and_no_solution_does(tmp_path, chapter):
     notebook, path = (
-        deepcopy(cell_matching.released_copy(chapter, "pacemaker")),
+        deepcopy(cell_matching.make_released_copy(chapter, "pacemaker")),
         tmp_path / "mine.ipynb",
     )
     path.write_text(json.dumps(notebook))
     for one in exercises.list_in_chapter(chapter):
-        note = missing_answers.note(tmp_path, chapter, [one.name])
+        note = missing_answers.make_note(tmp_path, chapter, [one.name])
         assert (f'"{one.name}"' in note) == (one.kind != "practice")
         next(cell for cell in notebook.cells if cell.id == one.cell).source = one.solution
         path.write_text(json.dumps(notebook))
-        note = missing_answers.note(tmp_path, chapter, [one.name])
+        note = missing_answers.make_note(tmp_path, chapter, [one.name])
         reload = exercises.find_reloads(chapter).get(one.name)  # typed in a terminal, it seems
         assert f'"{reload.name}" is missing' in note if reload else not note
 
 
 def test_an_older_answer_in_one_cell_needs_no_reload(tmp_path):
-    notebook = deepcopy(cell_matching.released_copy("13-membership", "pacemaker"))
+    notebook = deepcopy(cell_matching.make_released_copy("13-membership", "pacemaker"))
     (cell,) = [cell for cell in notebook.cells if cell.id == exercises.find("link").cell]
     cell.source = "%%node pacemaker01 --exercise link\ncorosync-cfgtool -R"
     (tmp_path / "mine.ipynb").write_text(json.dumps(notebook))
-    assert not missing_answers.note(tmp_path, "13-membership", ["link"])
+    assert not missing_answers.make_note(tmp_path, "13-membership", ["link"])
 
 
 def test_it_knows_an_edition_with_other_names(tmp_path):
@@ -107,9 +107,9 @@ def test_a_renamed_copy_beats_the_fresh_one_beside_it(tmp_path):
 def test_a_backup_does_not_stand_in_for_an_unreadable_chapter(tmp_path, text):
     save(tmp_path, "backup")
     (tmp_path / "other.ipynb").write_text(text)
-    assert NOTE in missing_answers.note(tmp_path, ONE, ["resolver"])
+    assert NOTE in missing_answers.make_note(tmp_path, ONE, ["resolver"])
     (tmp_path / f"{ONE}.ipynb").write_text(text)
-    assert not missing_answers.note(tmp_path, ONE, ["resolver"])
+    assert not missing_answers.make_note(tmp_path, ONE, ["resolver"])
 
 
 def test_an_answer_that_ran_but_is_not_saved_yet_is_not_missing(tmp_path):
@@ -165,6 +165,6 @@ def test_the_first_page_follows_the_last_check_and_the_notebook(settings, tmp_pa
 
 def test_a_solved_copy_with_a_cell_for_the_points_stays_solved(tmp_path):
     work_copies.provide(tmp_path, ONE, "pacemaker", "solved")
-    copy = work_copies._read(tmp_path / f"{ONE}.ipynb")
+    copy = work_copies.read_copy(tmp_path / f"{ONE}.ipynb")
     copy.cells.append(new_code_cell(f'halab.points("{ONE}")'))
     assert work_copies._is_solved(copy)

@@ -13,7 +13,7 @@ CELLS = [
     if name != "09-exam"  # it has a whole solution with pcs
     for cell in nbformat.read(chapters.path(name), as_version=4).cells
 ]
-COMMANDS = [c for cell in CELLS if cell.cell_type == "code" for c in pcs.commands(cell.source)]
+COMMANDS = [c for cell in CELLS if cell.cell_type == "code" for c in pcs.find_commands(cell.source)]
 #: What the text of the chapters names: `crm ra info`, `crm configure order NAME KIND: FIRST THEN`.
 NAMED = re.findall(
     r"`(?:halab ssh \w+ )?(crm [^ `]+ [^`]+)`",
@@ -50,18 +50,18 @@ def test_no_crm_command_of_a_cell_is_overlooked() -> None:
 @pytest.mark.parametrize("named", sorted(set(NAMED)))
 def test_every_command_that_the_text_names_has_its_pair(named: str) -> None:
     start = " ".join(named.split()[:3])
-    assert [pair for pair in pcs.pairs() if pair.crm.startswith(start)]
+    assert [pair for pair in pcs.read_pairs() if pair.crm.startswith(start)]
 
 
 def test_no_pair_is_unused() -> None:
     used = {pcs.find(command).crm for command in COMMANDS}
-    assert {pair.crm for pair in pcs.pairs()} - used == set(ONLY_NAMED)
+    assert {pair.crm for pair in pcs.read_pairs()} - used == set(ONLY_NAMED)
     starts = {" ".join(named.split()[:3]) for named in NAMED}
     assert {" ".join(crm.split()[:3]) for crm in ONLY_NAMED} <= starts
 
 
 def test_a_pair_without_a_pcs_command_says_why() -> None:
-    assert all(pair.pcs or pair.note for pair in pcs.pairs())
+    assert all(pair.pcs or pair.note for pair in pcs.read_pairs())
 
 
 @pytest.mark.parametrize(
@@ -81,7 +81,7 @@ def test_a_pair_without_a_pcs_command_says_why() -> None:
     ],
 )
 def test_the_pcs_command_has_the_words_of_the_crm_command(crm: str, expected: str) -> None:
-    assert pcs.find(crm).with_words_of(crm) == expected
+    assert pcs.find(crm).translate(crm) == expected
 
 
 def test_an_unknown_command_is_an_error() -> None:
@@ -91,8 +91,8 @@ def test_an_unknown_command_is_an_error() -> None:
 
 def test_commands_are_found_behind_line_ends_pipes_and_in_python() -> None:
     shell = "%%node x\ncrm a \\\n    b | grep c\n  echo crm d\ncrm e > /dev/null 2>&1\ncrm f 2> g"
-    assert pcs.commands(shell) == ["crm a b", "crm e", "crm f"]
-    assert pcs.commands('node.check_output("crm node online %s", x)') == ["crm node online %s"]
+    assert pcs.find_commands(shell) == ["crm a b", "crm e", "crm f"]
+    assert pcs.find_commands('node.check_output("crm node online %s", x)') == ["crm node online %s"]
 
 
 SOLVED = f"""\
@@ -138,9 +138,9 @@ def test_a_cell_with_a_command_that_has_no_pair_gets_no_fold() -> None:
 @pytest.mark.parametrize("name", chapters.names())
 def test_a_students_chapter_has_a_fold_below_each_cell_with_crm(name: str) -> None:
     complete = student_edition.read(name)
-    cells = student_edition.student_chapter(complete, name).cells
+    cells = student_edition.make_student_chapter(complete, name).cells
     folds = [cell.id for cell in cells if "<summary>With pcs</summary>" in cell.source]
     code = [cell for cell in complete.cells if cell.cell_type == "code"]
     secret = ("diagnose", "incident", "exam")
     code = [cell for cell in code if cell.metadata.get("halab", {}).get("kind") not in secret]
-    assert folds == [f"pcs-{cell.id}" for cell in code if pcs.commands(cell.source)]
+    assert folds == [f"pcs-{cell.id}" for cell in code if pcs.find_commands(cell.source)]

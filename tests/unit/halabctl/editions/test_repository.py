@@ -96,11 +96,11 @@ def test_the_course_is_where_the_checkout_came_from(
     git(tmp_path, "remote", "add", "origin", url)
     monkeypatch.setattr(repository, "ROOT", tmp_path)
     monkeypatch.setenv("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1")
-    assert repository.origin() == found
+    assert repository.find_origin() == found
 
 
 def test_a_checkout_without_an_origin_has_no_course(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(repository, "ROOT", tmp_path)
-    assert repository.origin() is None
+    assert repository.find_origin() is None

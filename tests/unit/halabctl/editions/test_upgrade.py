@@ -8,7 +8,7 @@ from hypothesis import given
 
 from halab.core.errors import UsageError
 from halabctl.editions import student_edition
-from halabctl.editions.merging import stamped
+from halabctl.editions.merging import add_stamp
 from halabctl.editions.student_edition import SERIES
 from halabctl.editions.upgrade import upgrade
 from tests.damage import PROPERTY, damaged
@@ -21,7 +21,7 @@ Editions = tuple[nbformat.NotebookNode, nbformat.NotebookNode]
 def editions() -> Editions:
     """The student's edition of a chapter, and the complete chapter."""
     complete = student_edition.read(NAME)
-    return student_edition.student_chapter(complete, NAME), complete
+    return student_edition.make_student_chapter(complete, NAME), complete
 
 
 def answered(fresh: nbformat.NotebookNode, answers: dict[str, str]) -> nbformat.NotebookNode:
@@ -64,7 +64,7 @@ def test_digests_tell_an_edit_in_a_copy_without_a_stamp(tmp_path: Path, editions
 def test_a_copy_of_this_version_stays_as_it_is(tmp_path: Path, editions: Editions) -> None:
     fresh, complete = editions
     copy = tmp_path / f"{NAME}.ipynb"
-    mine = stamped(fresh)
+    mine = add_stamp(fresh)
     assert mine.metadata["halab"]["version"] == SERIES
     mine.cells[0].source = "my own words"
     nbformat.write(mine, copy)

@@ -200,7 +200,7 @@ def whole(overview, name, notebook):
     report = Report.load(overview.grades / f"{name}.json")
     report.chapter(name).checks = [
         Check(id=id, title=id, verdict="passed", points=mark["points"], max_points=mark["points"])
-        for id, mark in maximum_points.checks([name]).items()
+        for id, mark in maximum_points.collect_checks([name]).items()
     ]
     report.save(overview.grades / f"{name}.json")
 

@@ -7,14 +7,14 @@ from halab.course.variant import Variant
 from halabctl.classroom.graders.second_pass import SecondPass
 from halabctl.classroom.hand_ins import copies
 from halabctl.classroom.job import Job
-from halabctl.editions.cell_matching import released_copy
+from halabctl.editions.cell_matching import make_released_copy
 
 CHAPTER = "04-virtual-ip"
 
 
 def find_opening_code(edit):
     """Return the code before `halab.begin`, for a student who added `edit` to the parameters."""
-    notebook = nbformat.reads(nbformat.writes(released_copy(CHAPTER, Variant().node_name)), 4)
+    notebook = nbformat.reads(nbformat.writes(make_released_copy(CHAPTER, Variant().node_name)), 4)
     next(cell for cell in notebook.cells if cell.cell_type == "code").source += edit
     copy = copies.make_copy(nbformat.writes(notebook).encode())
     job = Job(student="ann", notebooks={CHAPTER: nbformat.writes(copy.notebook)})

@@ -16,8 +16,8 @@ from halab.course import chapters
 from halab.course.exercises import parse_exercises
 from halabctl.classroom.hand_ins.copies import make_copy
 from halabctl.editions import student_edition
-from halabctl.editions.cell_matching import released_copy
-from halabctl.editions.merging import stamped
+from halabctl.editions.cell_matching import make_released_copy
+from halabctl.editions.merging import add_stamp
 from tests.damage import JSON, PROPERTY
 
 CHAPTER = "01-environment"
@@ -27,7 +27,7 @@ CHAPTER = "01-environment"
 def solved() -> NotebookNode:
     """The student's edition of a chapter with an answer to every exercise."""
     complete = student_edition.read(CHAPTER)
-    edition = student_edition.student_chapter(complete, CHAPTER)
+    edition = student_edition.make_student_chapter(complete, CHAPTER)
     answers = {exercise.cell: exercise.solution for exercise in parse_exercises(complete, CHAPTER)}
     for cell in edition.cells:
         cell.source = answers.get(cell.id, cell.source)
@@ -134,7 +134,7 @@ def test_a_cell_that_was_pasted_twice_runs_twice(handed_in: NotebookNode) -> Non
 
 def test_the_file_need_not_have_the_chapters_name() -> None:
     for chapter in chapters.names():
-        edition = student_edition.student_chapter(student_edition.read(chapter), chapter)
+        edition = student_edition.make_student_chapter(student_edition.read(chapter), chapter)
         assert make_copy(data(edition)).chapter == chapter
 
 
@@ -207,8 +207,8 @@ def test_a_chapter_with_a_malformed_cell_is_refused(handed_in: NotebookNode, odd
 def as_an_edition(answered):
     """A copy whose stamp says that we gave out all of it, except the answers."""
     made, today = (
-        stamped(answered),
-        stamped(released_copy(CHAPTER, "pacemaker")).metadata.halab.stamp,
+        add_stamp(answered),
+        add_stamp(make_released_copy(CHAPTER, "pacemaker")).metadata.halab.stamp,
     )
     made.metadata.halab.stamp["stubs"] = today["stubs"]
     made.metadata.halab.stamp["cells"] |= {name: today["cells"][name] for name in today["stubs"]}
@@ -235,8 +235,8 @@ def test_an_old_given_cell_runs_only_if_the_student_has_edited_it(handed_in, sol
 
 def test_a_check_cell_that_only_an_earlier_release_had_does_not_run():
     name = "08-incidents"
-    now = student_edition.student_chapter(student_edition.read(name), name)
+    now = student_edition.make_student_chapter(student_edition.read(name), name)
     earlier = deepcopy(now)
     below = [cell.id for cell in earlier.cells].index("08-33") + 1
-    earlier.cells.insert(below, student_edition._check_cell(name, "first"))
-    assert code(make_copy(data(stamped(earlier))).notebook) == code(make_copy(data(now)).notebook)
+    earlier.cells.insert(below, student_edition._make_check_cell(name, "first"))
+    assert code(make_copy(data(add_stamp(earlier))).notebook) == code(make_copy(data(now)).notebook)

@@ -13,7 +13,9 @@ from halabctl.editions import cell_matching
 
 
 def chapter_with(source="", output="") -> bytes:
-    notebook = json.loads(json.dumps(cell_matching.released_copy("01-environment", "pacemaker")))
+    notebook = json.loads(
+        json.dumps(cell_matching.make_released_copy("01-environment", "pacemaker"))
+    )
     outputs = [{"output_type": "stream", "name": "stdout", "text": output}]
     notebook["cells"].append({**new_code_cell(), "source": source, "outputs": outputs})
     return json.dumps(notebook).encode()

@@ -699,7 +699,7 @@ def test_a_list_excludes_a_range():
 
 
 def test_an_edition_names_the_options_that_it_ignores(tmp_path, monkeypatch):
-    monkeypatch.setattr("halabctl.editions.repository.origin", lambda: None)
+    monkeypatch.setattr("halabctl.editions.repository.find_origin", lambda: None)
     roster = tmp_path / "roster.csv"
     roster.write_text("id,name\nada,Ada\n")
     command = ["student", "--chapters", "3", "--roster", str(roster)]
