@@ -25,7 +25,7 @@ lazy from halab.drills.probe import Probe
 lazy from halab.experiments.undo import end_experiments
 lazy from halab.grading.expect import require_soon as eventually
 lazy from halab.grading.report import Report
-lazy from halab.lab.lab import Lab, current
+lazy from halab.lab.lab import Lab, get_current_lab
 lazy from halab.lab.node import Node
 lazy from halab.lab.predictions import detection_time
 
@@ -63,7 +63,7 @@ import_module("halab.lab")
 
 def lab(name: str | None = None, *, engine: str | None = None, nodes: int | None = None) -> Lab:
     """Return the lab without changing it. Any argument must match the lab's settings."""
-    return current(name, engine=engine, nodes=nodes)
+    return get_current_lab(name, engine=engine, nodes=nodes)
 
 
 def __getattr__(name: str) -> str:

@@ -24,7 +24,7 @@ from halab.core.errors import HalabError, HostDown, UsageError
 from halab.core.settings import Settings
 from halab.core.timeouts import seconds
 from halab.course import chapters, clusters
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.root_side.images.accelerator import SLOWNESS
 from halabctl.run import chain
 from tests.sampling import ON_CONTAINERS
@@ -74,7 +74,7 @@ def require_recorded_settings(notebooks: Sequence[str] = ()) -> None:
 
     Raises HostDown outside of a lab host.
     """
-    lab, demanded = current(), {}
+    lab, demanded = get_current_lab(), {}
     for name in {Path(one).stem for one in notebooks} & set(chapters.names()):
         demanded |= chapters.collect_demanded_settings(name)
     usual = Settings.model_construct(**demanded)

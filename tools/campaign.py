@@ -33,7 +33,7 @@ from halab.drills.drill import is_fencing_enabled, run
 from halab.drills.faults.catalogue import FAULTS
 from halab.drills.heal import heal
 from halab.drills.measure import Measurement
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 
 from . import inputs, results
 
@@ -227,7 +227,7 @@ def main(
     """
     if jobs is None:
         sys.exit(campaign(faults, count, labs, fencing, keep))
-    failed = work(current(), json.loads(jobs), path)
+    failed = work(get_current_lab(), json.loads(jobs), path)
     sys.exit(3 if failed else 0)
 
 

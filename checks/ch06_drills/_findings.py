@@ -14,7 +14,7 @@ from halab.grading.expect import Finding, listed
 from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
 from halab.lab.node import Node
-from halab.lab.predictions import Registered
+from halab.lab.predictions import RegisteredPrediction
 
 from ..common.corosync_conf import read_section
 from ..common.problem import Cause, Problem
@@ -346,7 +346,7 @@ def explain_failed_operation(lab: Lab, cuts: list[Cut], failure: str) -> Finding
     return sentence
 
 
-def explain_prediction(prediction: Registered, most: float) -> Finding:
+def explain_prediction(prediction: RegisteredPrediction, most: float) -> Finding:
     """Explain a predicted gap that is not above token + consensus by at most `most` seconds."""
     seconds, detection = prediction.seconds or 0, prediction.detection or 0
     hint = "add token, consensus, and the task's time for the decision and the starts"

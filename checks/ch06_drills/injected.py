@@ -25,7 +25,7 @@ from halab.drills.probe import Probe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halab.lab.observations import Double
-from halab.lab.predictions import timeouts_in_force
+from halab.lab.predictions import read_effective_timeouts
 
 from ..common import drill_progress
 from . import spares
@@ -132,7 +132,7 @@ def cut_each_node(lab: Lab) -> list[Cut]:
 def _cut_power(lab: Lab, victim: Node, successor: Node) -> Cut:
     """Cut the power of one node while all others except its successor are in standby."""
     others = [node for node in lab if node not in (victim, successor)]
-    detection = sum(timeouts_in_force(lab))
+    detection = sum(read_effective_timeouts(lab))
     with ExitStack() as steering, Probe(lab, holders=True) as probe:
         steering.enter_context(_in_standby(successor, others))
         with suppress(DeadlinePassed):  # an operation that hangs was reported at the last cut

@@ -14,7 +14,7 @@ from halab.core.settings import Settings
 from halab.drills.history import History
 from halab.drills.prediction_rules import is_bound_kept, is_close_estimate
 from halab.drills.probe import Probe
-from halab.lab.predictions import timeouts_in_force
+from halab.lab.predictions import read_effective_timeouts
 lazy from halab.drills.prediction import Prediction
 lazy from halab.lab.lab import Lab
 
@@ -124,7 +124,9 @@ class Ledger:
             said=float(predicted) if isinstance(predicted, (int, float)) else None,
             gap=history.longest,
             double=history.double_seconds,
-            detection=sum(timeouts_in_force(node for node in self.lab if node.state == "running")),
+            detection=sum(
+                read_effective_timeouts(node for node in self.lab if node.state == "running")
+            ),
         )
 
     def _store(self, row: Row) -> Row:

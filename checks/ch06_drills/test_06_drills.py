@@ -18,7 +18,7 @@ from halab.host import saved_clusters
 from halab.lab import predictions
 from halab.lab.lab import Lab
 from halab.lab.node import Node
-from halab.lab.predictions import Registered
+from halab.lab.predictions import RegisteredPrediction
 
 from ..common.facts import check_monitors
 from ..common.invariants import (  # noqa: F401
@@ -514,7 +514,7 @@ def test_expected_gap(lab: Lab) -> None:
     )
 
 
-def _list_tested_predictions(lab: Lab) -> list[Registered]:
+def _list_tested_predictions(lab: Lab) -> list[RegisteredPrediction]:
     """Return the predictions of a gap that a power cut had tested before these checks began.
 
     If halab has not made the nodes, it does not know of their power cuts, so all predictions count.
@@ -522,7 +522,7 @@ def _list_tested_predictions(lab: Lab) -> list[Registered]:
     began = time.time() - Process.from_pid(os.getpid()).age
     knows_power_cuts = lab.settings.capabilities.makes_nodes
     candidates = []
-    for prediction in predictions.registered(lab.settings):
+    for prediction in predictions.read_predictions(lab.settings):
         was_tested = prediction.power_cut is not None and prediction.power_cut < began
         if prediction.margin is not None and (was_tested or not knows_power_cuts):
             candidates.append(prediction)

@@ -24,7 +24,7 @@ from halab.drills import units
 from halab.drills.drill_notes import undone_by
 from halab.drills.heal import heal, problems, run_with_quorum
 from halab.drills.node_repair import CORES
-from halab.lab.observations import Double, Observation, Observer, doubles
+from halab.lab.observations import Double, Observation, Observer, find_doubles
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
@@ -294,7 +294,7 @@ def drill_node(lab: Lab, victim: Node, *, served: bool) -> Drill:
         events=events,
         restarted=restarts,
         moved=find_time_of_move(observations, name),
-        doubles=tuple(doubles(observations)),
+        doubles=tuple(find_doubles(observations)),
         late=measure_boot_delay(machines.samples, name),
         missing=missing,
         attempts=attempts,

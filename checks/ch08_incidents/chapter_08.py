@@ -35,7 +35,7 @@ def start(lab: Lab, exercise: str) -> None:
 def begin(lab: Lab, name: str, seed: int) -> None:
     """Start this incident in place of an open one."""
     with lock_lab(lab, "a cell of chapter 08"):
-        if attempt := record.current(lab.settings.paths):
+        if attempt := record.find_open_attempt(lab.settings.paths):
             print(f"{attempt.name} ends unsolved")
             clusters.begin_practice(lab, notebook_wording.print_reworded)
     lab.close()
@@ -44,7 +44,7 @@ def begin(lab: Lab, name: str, seed: int) -> None:
 
 def debrief(lab: Lab) -> None:
     """Show the debriefing of an incident that has ended. An open one keeps its secret."""
-    if record.current(lab.settings.paths):
+    if record.find_open_attempt(lab.settings.paths):
         print("This incident is still open. halab.incident.give_up() ends it, and explains it.")
     else:
         incident.debrief()

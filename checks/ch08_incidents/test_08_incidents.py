@@ -36,7 +36,7 @@ def _require_solved(lab: Lab, exercise: str) -> None:
     name, seed = chapter_08.draw_incident(lab.settings, exercise)
 
     def read_state() -> str:
-        for attempt in record.attempts(lab.settings.paths):
+        for attempt in record.read_attempts(lab.settings.paths):
             if (attempt.name, attempt.seed) == (name, seed):
                 is_unjudged = attempt.no_verdict and attempt.state in ("open", "abandoned")
                 return UNJUDGED + attempt.no_verdict if is_unjudged else attempt.state

@@ -6,7 +6,7 @@ from halab.cluster import effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.timeouts import full_waits
 from halab.grading.expect import require, require_soon
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halab.lab.node import Node
 
 from ..common import pair, promotions, stonith
@@ -361,7 +361,7 @@ def test_stale_copy(partition: Verdicts) -> None:
         expected="an order is acknowledged, and only after the other node is ruled out",
         observed=partition.during,
         command="pcs constraint --full; drbdadm status",
-        says=lambda: _findings.stale(current(), partition.during),
+        says=lambda: _findings.stale(get_current_lab(), partition.during),
     )
 
 
@@ -379,7 +379,7 @@ def test_forgiven(partition: Verdicts) -> None:
         expected="an equal copy, which the cluster would promote",
         observed=partition.after,
         command="pcs constraint --full; drbdadm status",
-        says=lambda: _findings.returned(current(), partition.after),
+        says=lambda: _findings.returned(get_current_lab(), partition.after),
     )
 
 
@@ -402,7 +402,7 @@ def test_no_loss(power_cut: Verdicts) -> None:
         expected="the other node takes over, and has every acknowledged order",
         observed=power_cut.during,
         command="pcs status",
-        says=lambda: _findings.loss(current(), power_cut.during),
+        says=lambda: _findings.loss(get_current_lab(), power_cut.during),
     )
 
 
@@ -420,5 +420,5 @@ def test_returns(power_cut: Verdicts) -> None:
         expected="it catches up, and mounts nothing",
         observed=power_cut.after,
         command=f"drbdadm status; findmnt {drbd.FOLDER}",
-        says=lambda: _findings.returned(current(), power_cut.after),
+        says=lambda: _findings.returned(get_current_lab(), power_cut.after),
     )

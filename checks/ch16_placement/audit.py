@@ -10,7 +10,7 @@ from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError, UsageError
 from halab.core.shell import Shell
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 
 from . import saved_cib
 from .flaws import Flaw, flaws
@@ -85,7 +85,7 @@ def what_if(file: str | Path | None = None, *, shadow: str = "") -> Audit | Loss
     Raises UsageError for a file with which pacemaker cannot compute.
     """
     cib = None if file is None else saved_cib.read(Path(file).expanduser())
-    lab = current()
+    lab = get_current_lab()
     node = next((node for node in lab if node.state == "running"), lab[1])
     if not shadow and cib is not None:
         return audit(node, cib)

@@ -25,7 +25,7 @@ def offer_fitting_cluster(lab: Lab, chapter: Outline, run_halab: Callable[..., i
     if step and step not in chapter.first_cells:  # a later cell only reconnects
         return
     # An interrupt may have kept the cluster from booting.
-    if saved_clusters.stopped(lab.settings.paths).exists():
+    if saved_clusters.stopped_mark(lab.settings.paths).exists():
         run_halab("up", "--empty", quiet=True)
     assessment = ClusterAssessment(lab, chapter)
     while offer := assessment.offer:
@@ -52,7 +52,7 @@ def _describe_consequences(assessment: ClusterAssessment, offer: Offer) -> str:
         f"This lab has {assessment.whose}.",
         f"For this chapter, halab can {action} {_describe_offer(offer, assessment.chapter)}.",
     ]
-    if incident_record.current(assessment.paths):
+    if incident_record.find_open_attempt(assessment.paths):
         lines.append("That ends the open incident.")
     lines += [
         clusters.describe_loss(assessment.lab, kept)
@@ -94,7 +94,7 @@ def _list_clusters_to_drop(lab: Lab, offer: Offer) -> list[saved_clusters.Replac
     """
     if not clusters.has_cluster(lab) or (offer.bookmark and not offer.is_copy):
         return []
-    return saved_clusters.pushed_out(lab.settings.paths, spare=offer.number or 0)
+    return saved_clusters.list_needing_consent(lab.settings.paths, spare=offer.number or 0)
 
 
 def _switch_cluster(

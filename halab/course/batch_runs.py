@@ -40,7 +40,7 @@ def admit(lab: Lab) -> None:
     """
     if not is_running():
         return
-    if saved_clusters.in_a_run(lab.settings.paths):
+    if saved_clusters.is_run_in_progress(lab.settings.paths):
         refuse(lab_lock.refusal(lab_lock.holder(lab.settings.paths) or "`halab run`"))
     try:  # the kernel of the chapter before may still be ending
         eventually(lambda: not _has_other_kernel() or clusters.is_empty(lab), within=3)
@@ -55,7 +55,9 @@ def admit(lab: Lab) -> None:
 def is_on_students_cluster(lab: Lab) -> bool:
     """Tell whether a batch run is working on a cluster that a person has taken over."""
     return (
-        is_running() and not saved_clusters.maker(lab.settings.paths) and not clusters.is_empty(lab)
+        is_running()
+        and not saved_clusters.read_maker(lab.settings.paths)
+        and not clusters.is_empty(lab)
     )
 
 

@@ -34,7 +34,7 @@ from halab.course.prerequisites import Prerequisite
 from halab.drills import lab_lock
 from halab.host import saved_clusters
 from halab.lab import mutual_ssh
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 lazy from halab.course import questions
 
 SLOW_MACHINES_NOTICE = (
@@ -74,7 +74,7 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
     outline = outlines.read(str(chapter))
     earlier_manifests, manifest = outline.before, outline.manifest
     exercises.this_kernel.chapter = manifest.name
-    lab = current(name, engine=engine, nodes=nodes)
+    lab = get_current_lab(name, engine=engine, nodes=nodes)
     if lab.settings.capabilities.boots_kernel and seconds(1) > 1:
         print(SLOW_MACHINES_NOTICE)
     if manifest.optional:
@@ -154,7 +154,7 @@ def end_tour(lab: Lab) -> bool:
     """End a running tour, and bring the student's cluster back. Return whether one ran."""
     if not clusters.is_tour_cluster(lab):
         return False
-    if not clusters.is_in_command() and saved_clusters.in_a_run(lab.settings.paths):
+    if not clusters.is_in_command() and saved_clusters.is_run_in_progress(lab.settings.paths):
         raise UsageError("a cell of the tour is still running", fix="wait for it, or interrupt it")
     lab.close()
     if run_halab("tour", "--end"):
@@ -251,7 +251,7 @@ def reset(chapter: str) -> None:
     try:
         status = run_halab("reset", chapter)
     except KeyboardInterrupt:
-        if last_cluster := whose_cluster.find_cluster_left_aside(current().settings.paths):
+        if last_cluster := whose_cluster.find_cluster_left_aside(get_current_lab().settings.paths):
             print(f"Nothing is lost: {last_cluster.how_to_get_back}.")
         raise
     if status:
@@ -270,11 +270,11 @@ def run_halab(*arguments: str, quiet: bool = False) -> int:
 
     With `quiet`, its lines are steps, which fold away. Only those of an error stay.
     """
-    batch_runs.admit(current())  # also refuses a notebook outside the lab host
+    batch_runs.admit(get_current_lab())  # also refuses a notebook outside the lab host
     if arguments[0] == "reset":  # the command itself has no input
-        clusters.ask_at_limit(current())
+        clusters.ask_at_limit(get_current_lab())
     elif arguments == ("tour",) or arguments[:2] == ("incident", "start"):
-        clusters.ask_at_limit(current(), saved_clusters.INCIDENT)
+        clusters.ask_at_limit(get_current_lab(), saved_clusters.INCIDENT)
     with (
         progress_events.relay_from_child(os.environ | {text_layout.FOR_CELL: "1"}) as popen_options,
         subprocess.Popen(

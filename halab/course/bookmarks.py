@@ -35,7 +35,7 @@ class Bookmark(BaseModel):
     made_for: str = ""
     #: The chapters with `anytime` that have changed it. They do not move the place.
     visits: list[str] = []
-    #: `saved_clusters.last_boot` when the bookmark last moved.
+    #: `saved_clusters.read_last_boot` when the bookmark last moved.
     boot: str = ""
     #: (chapter, cell) of what must still run, because the student has gone back.
     due: list[tuple[str, str]] = []
@@ -114,7 +114,7 @@ class Bookmark(BaseModel):
         if not self.cell or not (steps := outlines.read_steps(self.chapter)):
             return None
         number = self.step_number
-        if self.boot != saved_clusters.last_boot(paths):
+        if self.boot != saved_clusters.read_last_boot(paths):
             while number and steps[number].needs_previous:
                 number -= 1
         return steps[number]
@@ -126,7 +126,7 @@ def read(paths: LabPaths, number: int = 0) -> Bookmark:
     It is empty if it is missing or damaged, or if its chapter is gone.
     """
     with suppress(HalabError, OSError):
-        bookmark = read_record(saved_clusters.bookmark(paths, number), Bookmark, fix="")
+        bookmark = read_record(saved_clusters.bookmark_file(paths, number), Bookmark, fix="")
         if bookmark and bookmark.last_chapter in ("", *chapters.names()):
             return bookmark
     return Bookmark()
@@ -135,10 +135,10 @@ def read(paths: LabPaths, number: int = 0) -> Bookmark:
 def write(paths: LabPaths, bookmark: Bookmark) -> None:
     """Save the bookmark. Errors are ignored, because a full disk must not fail a student's cell."""
     with suppress(HalabError, OSError):
-        write_record(saved_clusters.bookmark(paths), bookmark)
+        write_record(saved_clusters.bookmark_file(paths), bookmark)
 
 
 def forget(paths: LabPaths) -> None:
     """Remove the bookmark, for a cluster that a command changes instead of a person."""
     with suppress(OSError):
-        saved_clusters.bookmark(paths).unlink()
+        saved_clusters.bookmark_file(paths).unlink()

@@ -27,7 +27,7 @@ from halab.course.whose_cluster import ClusterAssessment
 from halab.drills.lab_lock import lock_lab
 from halab.grading import checked_chapters, client
 from halab.grading.report import SIGNS, Chapter, Report
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 
 _LOWER_RESULT = "This result is lower than your earlier one"
 _POWER_ON_ADVICE = "run `halab up`, which powers on the nodes, and check again"
@@ -48,7 +48,7 @@ def check(chapter: str, only: str | None = None) -> None:
     if only:
         exercise = exercises.find(only, chapter)
         if exercise.kind == "practice":
-            exercises.record_attempt(exercise.name, current().settings, exercise.chapter)
+            exercises.record_attempt(exercise.name, get_current_lab().settings, exercise.chapter)
             print(f'The exercise "{only}" is a practice, so it has no checks and no points.')
             print(f'Its own cell says how it went, and halab.solution("{only}") shows one way.')
             return
@@ -83,8 +83,10 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
             ),
         )
     # A check that could not run because a node is off does not count as an attempt.
-    if not (progress.is_inconclusive(graded, None) and progress.describe_nodes_off(current())):
-        exercises.record_attempt(name, current().settings, exercise.chapter)
+    if not (
+        progress.is_inconclusive(graded, None) and progress.describe_nodes_off(get_current_lab())
+    ):
+        exercises.record_attempt(name, get_current_lab().settings, exercise.chapter)
     if blocker:
         raise FellShort(
             f'the exercise "{name}" cannot be checked before what failed above is right'
@@ -168,7 +170,7 @@ def solution(name: str) -> None:
         raise UsageError("an exam shows no solution", fix="chapters 02 to 07 have all you need")
     if exercise.kind == "incident":
         raise UsageError("an incident has a debriefing instead", fix="halab.incident.give_up()")
-    if not exercises.has_attempt(exercise.name, current().settings, exercise.chapter):
+    if not exercises.has_attempt(exercise.name, get_current_lab().settings, exercise.chapter):
         if not exercise.checks and "--exercise" in exercise.text:
             raise UsageError(
                 f'the solution of the exercise "{name}" is shown after a try',
@@ -178,7 +180,7 @@ def solution(name: str) -> None:
             f'the exercise "{name}" has not been checked yet; its solution is shown after a try',
             fix=f'halab.check("{exercise.chapter}", only="{name}")',
         )
-    print(rename_nodes(exercise.solution, current().settings.node_name))
+    print(rename_nodes(exercise.solution, get_current_lab().settings.node_name))
 
 
 def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
@@ -190,7 +192,7 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     known_chapters = checked_chapters.list_chapters()
     if chapter not in known_chapters:
         raise make_unknown_name_error("chapter", chapter, known_chapters)
-    clusters.refuse_tour(current())
+    clusters.refuse_tour(get_current_lab())
     # pytest takes long to start on a busy machine, so we say what the student is waiting for.
     progress_events.publish(progress_events.Step("now", "starting the checks"))
     if exercise:
@@ -211,7 +213,7 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
             f"{graded.crash_text}; it is not your fault", fix="show this to your teacher"
         )
     if graded.exit_code == LabError.exit_code:
-        if nodes_off := progress.describe_nodes_off(current()):
+        if nodes_off := progress.describe_nodes_off(get_current_lab()):
             problem = f"halab could not check chapter {chapter}, because {nodes_off}"
             raise LabError(problem + _describe_for_log(graded), fix=_POWER_ON_ADVICE)
         raise LabError(
@@ -231,7 +233,7 @@ def _grade_and_save(path: Path, chapter: Outline, exercise: Exercise | None) -> 
     only = exercise.checks if exercise else ()
     if not questions.is_interactive():
         return _run_checks(chapter.name, path, only=only), ""
-    assessment = ClusterAssessment(current(), chapter)
+    assessment = ClusterAssessment(get_current_lab(), chapter)
     with TemporaryDirectory() as folder:
         report = _run_checks(chapter.name, Path(folder, path.name), only=only)
     if assessment.is_solved_by_halab:
@@ -267,7 +269,7 @@ def _find_outside_cause(
 def _run_checks(chapter: str, path: Path, *, only: Iterable[str]) -> Report:
     """Run a chapter's checks under the lab's lock, and write their report to `path`."""
     with lock_lab(
-        current(), "a notebook's check", shared=not checked_chapters.breaks_cluster(chapter)
+        get_current_lab(), "a notebook's check", shared=not checked_chapters.breaks_cluster(chapter)
     ):
         return client.grade([chapter], path, only=only)
 
@@ -301,7 +303,7 @@ def _make_failure_error(subject: str, graded: Chapter, fix: str) -> FellShort:
     if failed:
         checks = "1 check" if len(failed) == 1 else f"{len(failed)} checks"
         problem = f"{subject} is not right yet: {checks} did not pass"
-    elif nodes_off := progress.describe_nodes_off(current()):
+    elif nodes_off := progress.describe_nodes_off(get_current_lab()):
         problem, fix = f"halab could not check {subject}, because {nodes_off}", _POWER_ON_ADVICE
     else:
         first_problem = next(
@@ -360,7 +362,7 @@ def _is_later(other: Exercise, exercise: Exercise) -> bool:
 
 def prepare_report_path(name: str) -> Path:
     """Return the path for a report of this lab, and mark it if a batch run writes it."""
-    folder = RUNS / "checks" / current().settings.name
+    folder = RUNS / "checks" / get_current_lab().settings.name
     folder.mkdir(parents=True, exist_ok=True)
     # `halab down` removes the reports of batch runs. A person's reports stay, for the first page.
     batch_marker = folder / f"{name}.batch"

@@ -62,7 +62,7 @@ def is_in_command() -> bool:
 
 def take_over(lab: Lab) -> None:
     """Record that the cluster now belongs to the student. Does nothing inside a command."""
-    if saved_clusters.maker(lab.settings.paths) and not is_in_command():
+    if saved_clusters.read_maker(lab.settings.paths) and not is_in_command():
         make_broker_client(lab).ask("mark_cluster", maker="")
 
 
@@ -73,9 +73,9 @@ def enter(lab: Lab) -> None:
     """
     lab_lock.catch_up(lab)
     paths = lab.settings.paths
-    if not saved_clusters.maker(paths) or is_in_command():
+    if not saved_clusters.read_maker(paths) or is_in_command():
         return
-    is_visit = is_practice_cluster(lab) or saved_clusters.in_a_run(paths)
+    is_visit = is_practice_cluster(lab) or saved_clusters.is_run_in_progress(paths)
     with suppress(HalabError):  # SSH works without the broker, and the cluster gets a copy anyway
         make_broker_client(lab).ask(
             "mark_cluster", maker=saved_clusters.EARLIER if is_visit else ""
@@ -84,7 +84,7 @@ def enter(lab: Lab) -> None:
 
 def is_practice_cluster(lab: Lab) -> bool:
     """Tell whether the lab's cluster was made for an incident or for the tour."""
-    return saved_clusters.practice(lab.settings.paths).exists()
+    return saved_clusters.practice_mark(lab.settings.paths).exists()
 
 
 def is_tour_cluster(lab: Lab) -> bool:
@@ -121,7 +121,7 @@ def make_room(lab: Lab, replaced_by: str, print_line: LinePrinter) -> None:
 
     `replaced_by` names what takes its place, such as "chapter 01". Raises LabError.
     """
-    students_number = saved_clusters.before_practice(lab.settings.paths)
+    students_number = saved_clusters.find_cluster_before_practice(lab.settings.paths)
     if is_tour_cluster(lab) and students_number and replaced_by != saved_clusters.INCIDENT:
         print_line(
             f"this ends the tour; `halab restore {students_number}` brings your own cluster back"
@@ -138,7 +138,7 @@ def remove_nodes(lab: Lab, replaced_by: str, print_line: LinePrinter) -> None:
     """
     is_empty_in_command = is_in_command() and is_empty(lab)
     is_disposable = is_made_by_this_command(lab) or (
-        is_empty_in_command and saved_clusters.maker(lab.settings.paths)
+        is_empty_in_command and saved_clusters.read_maker(lab.settings.paths)
     )
     if is_disposable or not lab.settings.capabilities.makes_nodes:
         lab.down()  # raises UsageError for nodes of an inventory
@@ -170,7 +170,7 @@ def ask_at_limit(lab: Lab, replaced_by: str = "") -> None:
     Raises UsageError after a no. Where nobody can answer, this does nothing, and the broker then
     refuses to keep the cluster.
     """
-    to_remove = saved_clusters.pushed_out(lab.settings.paths, replaced_by)
+    to_remove = saved_clusters.list_needing_consent(lab.settings.paths, replaced_by)
     if not to_remove or not has_cluster(lab):
         return
     if not (questions.is_interactive() or sys.stdin.isatty()):
@@ -190,7 +190,7 @@ def has_cluster(lab: Lab) -> bool:
     paths = lab.settings.paths
     return (
         saved_clusters.has_disks(paths)
-        or saved_clusters.stopped(paths).exists()
+        or saved_clusters.stopped_mark(paths).exists()
         or not is_empty(lab)
     )
 
@@ -199,7 +199,7 @@ def describe_loss(lab: Lab, kept: saved_clusters.Replaced) -> str:
     """Return the sentence that warns the student that a yes removes this kept cluster."""
     bookmark = bookmarks.read(lab.settings.paths, kept.number)
     return (
-        f"A lab keeps {saved_clusters.MOST} clusters of yours, so a yes removes for good "
+        f"A lab keeps {saved_clusters.MAX_KEPT} clusters of yours, so a yes removes for good "
         f"{bookmark.whose if bookmark.last_chapter else 'your cluster'} that was kept on {kept.time} "
         f"(number {kept.number})."
     )
@@ -242,7 +242,7 @@ def mark_tour_built(lab: Lab) -> None:
 
 def is_made_by_this_command(lab: Lab) -> bool:
     """Tell whether the running command has made the cluster, and nobody has entered it since."""
-    return saved_clusters.maker(lab.settings.paths) == os.environ.get(COMMAND_VARIABLE)
+    return saved_clusters.read_maker(lab.settings.paths) == os.environ.get(COMMAND_VARIABLE)
 
 
 def close_connections(lab: Lab) -> int:

@@ -81,7 +81,7 @@ class ClusterAssessment:
             return None
         # halab writes a bookmark for each cluster that it finishes. So one that halab has made,
         # and that has no bookmark, is unfinished, whatever its disks say.
-        is_unfinished = saved_clusters.maker(self.paths) and not self.bookmark.last_chapter
+        is_unfinished = saved_clusters.read_maker(self.paths) and not self.bookmark.last_chapter
         if self.has_reliable_bookmark or (is_unfinished and not clusters.is_in_command()):
             return self.bookmark
         if clusters.is_empty(self.lab):
@@ -118,7 +118,7 @@ class ClusterAssessment:
     @property
     def _waits_for_boot(self) -> bool:
         """True if an interrupt has kept the cluster's disks from booting."""
-        return bool(self.bookmark.last_chapter) and saved_clusters.stopped(self.paths).exists()
+        return bool(self.bookmark.last_chapter) and saved_clusters.stopped_mark(self.paths).exists()
 
     # -- for the chapter's first cell -------------------------------------------------------------
 
@@ -139,7 +139,7 @@ class ClusterAssessment:
 
     def _choose_offer_after_incident(self) -> Offer:
         """Return the offer that ends an incident, as if the waiting cluster were in the lab."""
-        waiting_number = saved_clusters.before_practice(self.paths)
+        waiting_number = saved_clusters.find_cluster_before_practice(self.paths)
         bookmark = bookmarks.read(self.paths, waiting_number) if waiting_number else Bookmark()
         candidate = choose_offer(self.chapter, bookmark, _list_students_clusters(self.paths))
         if candidate and candidate.number == PRESENT:
@@ -258,7 +258,9 @@ def find_cluster_left_aside(paths: LabPaths) -> Bookmark | None:
 
 def find_place(paths: LabPaths) -> Place:
     """Return where the student goes on, with the lab's cluster or with the one that it had last."""
-    if not saved_clusters.practice(paths).exists() and (bookmark := find_cluster_left_aside(paths)):
+    if not saved_clusters.practice_mark(paths).exists() and (
+        bookmark := find_cluster_left_aside(paths)
+    ):
         return Place(bookmark.chapter, bookmark.find_next_step(paths), "", bookmark.how_to_get_back)
     bookmark = bookmarks.read(paths)
     return Place(bookmark.chapter, bookmark.find_next_step(paths), bookmark.made_for)
@@ -338,7 +340,7 @@ def _list_students_clusters(paths: LabPaths) -> list[KeptCluster]:
     """Return the student's kept clusters with their bookmarks, the oldest first."""
     records = [
         record
-        for record in saved_clusters.replaced(paths)
+        for record in saved_clusters.list_kept(paths)
         if not record.maker and not record.incident
     ]
     return [(record, bookmarks.read(paths, record.number)) for record in records]

@@ -10,7 +10,7 @@ from halab.course.chapters import MISSING
 from halab.course.exercises import Exercise
 from halab.course.notebook_file import STUB
 from halab.course.own_answers import FETCHED, NO_ANSWER, is_answer
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 
 
 def is_blank_cell(text: str) -> bool:
@@ -88,6 +88,6 @@ def find_running_exercise(name: str = "") -> Exercise | None:
 
 def _list_unchecked(chapter: str) -> list[str]:
     """Return the names of a chapter's exercises that were not checked in this lab."""
-    settings = current().settings
+    settings = get_current_lab().settings
     names = [exercise.name for exercise in exercises.list_in_chapter(chapter) if exercise.checks]
     return [name for name in names if not exercises.has_attempt(name, settings, chapter)]

@@ -52,7 +52,7 @@ def make_host_script(lab: Lab, cell: str) -> str:
     limit = f"--preserve-status --signal ALRM {0.95 * seconds(DEADLINE):g}"
     text = _no_terminal.HOST_PREAMBLE + _add_preamble(lab, cell)
     # With `host = "system"`, a cell lacks our environment.
-    if uri := virsh_address.uri(lab.settings):
+    if uri := virsh_address.get_uri(lab.settings):
         text = f"export LIBVIRT_DEFAULT_URI={shlex.quote(uri)}; {text}"
     output = (
         f">(trap '' ALRM; {build_limit_filter()})"  # that signal reaches the whole process group

@@ -33,7 +33,7 @@ from halab.course.variant import rename_nodes
 from halab.course.whose_cluster import ClusterAssessment
 from halab.desk import _directions, _repeats, _variables
 from halab.host import saved_clusters
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 lazy from halab.course import checking
 
 
@@ -77,7 +77,7 @@ class Guide:
 
     @cached_property
     def _own_lab(self) -> Lab:
-        return current()
+        return get_current_lab()
 
     # -- before a cell ----------------------------------------------------------------------------
 
@@ -185,7 +185,7 @@ class Guide:
         elif not bookmark.is_moved_by(step, paths):
             return bookmark
         if self.before or not step.needs_previous:
-            bookmark.boot = saved_clusters.last_boot(paths)
+            bookmark.boot = saved_clusters.read_last_boot(paths)
         bookmark.cell = step.cell
         return bookmark
 
@@ -224,7 +224,7 @@ class Guide:
         if (
             resumed_hook
             and bookmark.cell
-            and bookmark.boot != saved_clusters.last_boot(self.lab.settings.paths)
+            and bookmark.boot != saved_clusters.read_last_boot(self.lab.settings.paths)
         ):
             with suppress(HalabError):  # a cell that needs the silent node will say so
                 resumed_hook(self.lab)
@@ -304,7 +304,7 @@ class Guide:
             if bookmark.is_moved_by(step, paths):
                 bookmark.cell = "" if step == steps[-1] else steps[step.number + 1].cell
                 if not step.needs_previous:
-                    bookmark.boot = saved_clusters.last_boot(paths)
+                    bookmark.boot = saved_clusters.read_last_boot(paths)
             if self.is_connected:
                 _variables.save(self.shell.user_ns, bookmark)
         if bookmark.last_chapter:

@@ -51,7 +51,7 @@ from halab.desk._cell_scripts import format_assignments, make_host_script, run_o
 from halab.desk._console_cells import describe_missing_end, split_commands, wrap_for_console
 from halab.desk._file_cells import PASTE_CORRECTIONS
 from halab.host import saved_clusters
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halab.lab.node import Node
 lazy from halab.desk._watch import is_skipped, watch_experiment
 lazy from halab.experiments.undo import restore_saved_configuration
@@ -337,7 +337,7 @@ class LabMagics(Magics):
         """
         lab = self.shell.user_ns.get("lab") if self.shell else None
         is_chapter = isinstance(lab, Lab) or re.match(r"\d\d-", questions.get_running_cell_id())
-        lab = lab if isinstance(lab, Lab) else current()
+        lab = lab if isinstance(lab, Lab) else get_current_lab()
         if is_chapter:
             clusters.refuse_tour(lab)
         clusters.enter(lab)  # this kernel may be older than the cluster

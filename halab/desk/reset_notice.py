@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from halab.core.errors import HalabError
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 
 NOTICE = "[the lab was reset to the start of {chapter}: run that chapter from the top]"
 
@@ -36,5 +36,5 @@ class ResetNotice:
 def install(shell: Any) -> None:
     """Look for a reset before each cell of an IPython shell."""
     with suppress(HalabError):  # without a lab, the first cell says so
-        notice = ResetNotice(current().settings.paths.last_reset)
+        notice = ResetNotice(get_current_lab().settings.paths.last_reset)
         shell.events.register("pre_run_cell", notice.print_if_reset)

@@ -10,7 +10,7 @@ from halab.desk.picture import Picture
 from halab.drills import until
 from halab.drills.heal import heal
 from halab.drills.probe import Probe
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 
 __all__ = ["end", "pull_the_plug", "start"]
 
@@ -23,7 +23,7 @@ def start() -> None:
 
 def pull_the_plug() -> Picture:
     """Cut the power of the node that serves, and draw the failover. The node stays off."""
-    lab = current()
+    lab = get_current_lab()
     if not clusters.is_tour_cluster(lab):
         raise UsageError("the tour is not running", fix="run its first cell")
     try:
@@ -48,5 +48,5 @@ def pull_the_plug() -> Picture:
 
 def end() -> None:
     """Remove the tour's cluster, and bring back the one that the lab had. Raises LabError."""
-    if not end_tour(current()):
+    if not end_tour(get_current_lab()):
         print("The tour is over already.")

@@ -28,7 +28,7 @@ from halab.drills.probe import Probe
 from halab.drills.service import Service
 from halab.drills.side_effects import SideEffectReader
 from halab.drills.verdict import SIGNS, Verdict
-from halab.lab.observations import pause
+from halab.lab.observations import find_longest_pause
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
@@ -245,7 +245,7 @@ def _measure(history: History, name: str, is_fencing_on: bool) -> Measurement:
         double=round(history.double_seconds, 3),
         doubled_to_the_end=any(double.start <= end <= double.end for double in history.doubles),
         looks=len(history.observations),
-        pause=round(pause(history.observations), 3),
+        pause=round(find_longest_pause(history.observations), 3),
         unknown=sum(len(seen.unknown) for seen in history.observations),
         victim=history.victim,
         holders=tuple(history.holders),

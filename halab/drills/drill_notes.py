@@ -42,7 +42,7 @@ class DrillNote(BaseModel):
 def read(paths: LabPaths) -> DrillNote | None:
     """The note about the lab's cluster. A damaged one counts as none."""
     with suppress(LabError):
-        return read_record(saved_clusters.drill_note(paths), DrillNote, fix="")
+        return read_record(saved_clusters.drill_note_file(paths), DrillNote, fix="")
     return None
 
 
@@ -81,4 +81,4 @@ def _changing(paths: LabPaths, before_joining: bool) -> Iterator[list[tuple[str,
             yield []
             return
         yield note.before_joining if before_joining else note.owed
-        write_record(saved_clusters.drill_note(paths), note)
+        write_record(saved_clusters.drill_note_file(paths), note)

@@ -30,7 +30,7 @@ def record_drill(lab: Lab, by: str) -> Iterator[None]:
     if IN_DRILL in os.environ:
         yield
         return
-    path = saved_clusters.drill_note(lab.settings.paths)
+    path = saved_clusters.drill_note_file(lab.settings.paths)
     with lock_or_refuse(lab.settings.paths.drill_lock, "a drill") as held:
         write_record(path, _before(lab, by))
         os.environ[IN_DRILL] = str(held.fileno())
@@ -49,7 +49,7 @@ def record_drill(lab: Lab, by: str) -> Iterator[None]:
 def _before(lab: Lab, by: str) -> DrillNote:
     reachable = node_repair.reachable(lab)
     members = node_repair.healthy(lab, reachable)
-    note = DrillNote(by=by, tables=packet_filter.tables(lab.host))
+    note = DrillNote(by=by, tables=packet_filter.list_tables(lab.host))
     note.reachable = [node.name for node in reachable]
     note.healthy = [node.name for node in members]
     for member in members[:1]:
@@ -68,7 +68,7 @@ def undo_drill(lab: Lab) -> None:
             undo_on_nodes=lambda: _run_before_joining(lab, note),
             undo_in_cluster=lambda: _run_undo_commands(lab, note),
         )
-    saved_clusters.drill_note(lab.settings.paths).unlink(missing_ok=True)
+    saved_clusters.drill_note_file(lab.settings.paths).unlink(missing_ok=True)
 
 
 def _make_baseline(note: DrillNote) -> recovery.Baseline:

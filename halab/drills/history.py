@@ -18,7 +18,7 @@ from itertools import groupby, pairwise
 
 from halab.cluster.journal import Event
 from halab.core.errors import UsageError
-from halab.lab.observations import Double, Observation, doubles
+from halab.lab.observations import Double, Observation, find_doubles
 
 
 @dataclass(frozen=True)
@@ -141,13 +141,13 @@ class History:
             raise UsageError(
                 "this probe did not observe who holds the address", fix="Probe(lab, holders=True)"
             )
-        return doubles(self.observations)
+        return find_doubles(self.observations)
 
     @property
     def double_seconds(self) -> float:
         """For how many seconds several nodes held the address.
 
-        Raises UsageError as `doubles` does."""
+        Raises UsageError as `find_doubles` does."""
         return sum(double.seconds for double in self.doubles)
 
 

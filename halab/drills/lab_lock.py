@@ -58,7 +58,7 @@ def lock_lab(
 
 def catch_up(lab: Lab) -> None:
     """Take back what a killed drill has left, before a person works on the cluster."""
-    if saved_clusters.drill_note(lab.settings.paths).exists():
+    if saved_clusters.drill_note_file(lab.settings.paths).exists():
         with suppress(UsageError), lock_lab(lab, "a repair"):  # the drill may still be in progress
             pass
 
@@ -67,14 +67,14 @@ def take_back_leftover(lab: Lab) -> None:
     """The same for the command that holds the lab. A stopped cluster keeps its note."""
     paths = lab.settings.paths
     by = leftover(paths)
-    if not by or saved_clusters.stopped(paths).exists():
+    if not by or saved_clusters.stopped_mark(paths).exists():
         return
     with lock_or_refuse(paths.drill_lock, "a repair"):
         _say(f"{by} did not end in order, so halab is taking back its faults")
         try:
             undo_drill(lab)
         except HalabError as error:  # it must not block every later command, such as a reset
-            saved_clusters.drill_note(paths).unlink(missing_ok=True)
+            saved_clusters.drill_note_file(paths).unlink(missing_ok=True)
             _say(f"the cluster has not recovered: {error.one_line}")
         else:
             _say("these faults are gone")
@@ -121,7 +121,7 @@ def _wait_for_lock(stack: ExitStack, paths: LabPaths, shared: bool) -> None:
 
 def _wait_for_checker(paths: LabPaths) -> None:
     """The checker outlives a command that is killed, and repairs what it has broken."""
-    locks = (paths.drill_lock, incident_record.at_work(paths))
+    locks = (paths.drill_lock, incident_record.work_lock(paths))
     if any(map(is_held, locks)):
         _say("waiting until the interrupted check has taken back its faults")
         what = "the interrupted check has ended"

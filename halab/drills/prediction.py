@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from halab.core.errors import UsageError
 from halab.drills import prediction_rules
 from halab.host.broker import Client
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 
 _NAMED = "write each answer as NAME=VALUE, with the names that the question gives"
 #: How people write True and False.
@@ -27,7 +27,10 @@ def predict(*unnamed: object, **said: object) -> Prediction:
     Raises UsageError as `Prediction` does; HostDown without a lab.
     """
     guess = Prediction(*unnamed, **said)
-    broker, seconds = Client(current().settings.paths.broker), guess.said.get("seconds") or None
+    broker, seconds = (
+        Client(get_current_lab().settings.paths.broker),
+        guess.said.get("seconds") or None,
+    )
     broker.ask("predict", seconds=seconds, questions=list(said))
     return guess
 

@@ -28,7 +28,7 @@ from halab.drills.command_client import TIMEOUT, CommandClient
 from halab.drills.history import History, Sample
 from halab.drills.target import Reply, Target
 from halab.lab.observations import Double, Observer
-from halab.lab.predictions import timeouts_in_force
+from halab.lab.predictions import read_effective_timeouts
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
@@ -147,7 +147,7 @@ class Probe:
             victim=victim.name,
             elsewhere=elsewhere,
             events=journal.read_events(powered, self._zero, self.history.fault_at),
-            timeouts=timeouts_in_force(powered),
+            timeouts=read_effective_timeouts(powered),
         )
 
     @property

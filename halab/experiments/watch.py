@@ -15,7 +15,7 @@ from halab.drills.probe import Probe
 from halab.drills.recovery import is_at_rest
 from halab.experiments.comparison import Row
 from halab.lab.lab import Lab
-from halab.lab.predictions import timeouts_in_force
+from halab.lab.predictions import read_effective_timeouts
 
 
 @dataclass
@@ -69,7 +69,7 @@ class Watch[Prepared = Any]:
     @property
     def detection_time(self) -> float:
         """Token + consensus in seconds, from a running node: SSH would wait for the others."""
-        return sum(timeouts_in_force(node for node in self.lab if node.state == "running"))
+        return sum(read_effective_timeouts(node for node in self.lab if node.state == "running"))
 
     def explain_history(self) -> History:
         """Return the history; after a node's loss, with the journals that explain the outage."""

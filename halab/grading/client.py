@@ -10,7 +10,7 @@ from pathlib import Path
 from halab.grading.report import Report
 from halab.host import student_side
 from halab.host.broker import Client, read_answer
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 lazy from halabctl.checker import runner
 
 
@@ -20,10 +20,10 @@ def grade(names: list[str], path: Path, *, only: Iterable[str] = ()) -> Report:
     Keeps the verdicts at `path`, and returns the report there. Raises as `runner.run` does, and
     HostDown when the lab ends meanwhile.
     """
-    if not student_side.here():
+    if not student_side.is_here():
         # Without a student's side, the notebook has the checker's rights, and starts it itself.
         return runner.run(names, path, only=only)
-    broker = Client(current().settings.paths.broker)
+    broker = Client(get_current_lab().settings.paths.broker)
     with (
         broker.talk("check", chapters=names, only=list(only)) as link,
         link.makefile("rb") as answers,

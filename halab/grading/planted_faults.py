@@ -25,6 +25,6 @@ def has_open_diagnosis(marks: str) -> bool:
 def has_unsolved_fault(lab: Lab) -> bool:
     """Tell whether an incident or a diagnosis is open. If we cannot find out, assume that it is."""
     with suppress(HalabError):
-        if not incident_record.current(lab.settings.paths):
+        if not incident_record.find_open_attempt(lab.settings.paths):
             return has_open_diagnosis(lab.nodes[0].run(MARKS).stdout)
     return True

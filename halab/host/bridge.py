@@ -15,19 +15,19 @@ from halab.host import packet_filter
 from halab.host.packet_filter import Way
 lazy from halab.host.lab_host import Host
 
-#: Seconds in which Open vSwitch's daemons answer, or do not run (ovs-vsctl(8), --timeout).
-PROMPT = 5
+#: Seconds after which we assume that Open vSwitch's daemons are down (ovs-vsctl(8), --timeout).
+TIMEOUT = 5
 #: The upper half of the cookies of all faults' flows in Open vSwitch. Each fault has its own lower
 #: half and its own priority: a flow replaces one with the same match and priority (ovs-ofctl(8),
 #: add-flow).
-COOKIE, LOWER = 0x68616C61 << 32, 0xFFFFFFFF
+COOKIE, LOWER_HALF = 0x68616C61 << 32, 0xFFFFFFFF
 
 
 @dataclass(frozen=True)
 class Link:
     """An interface of the lab host (ip-link(8))."""
 
-    #: `bridge`, `veth`, …, or empty.
+    #: `choose_bridge`, `veth`, …, or empty.
     kind: str
     #: The bridge that it is plugged into, or empty.
     master: str
@@ -49,20 +49,20 @@ class Bridge(Protocol):
     def plug(self, cable: str) -> None:
         """Plug in the lab host's end of a node's cable, and switch it on."""
 
-    def is_one(self, links: Mapping[str, Link]) -> bool:
-        """True when the lab host has a bridge of that name and type; `links` are its interfaces."""
+    def exists(self, links: Mapping[str, Link]) -> bool:
+        """Tell whether a bridge of this name and type is among the lab host's `links`."""
 
     def ports(self, links: Mapping[str, Link]) -> set[str]:
-        """The names of the interfaces that are plugged in."""
+        """Return the names of the interfaces that are plugged in."""
 
     def dropping(self, *ways: Way) -> AbstractContextManager[None]:
-        """Drop what goes these ways, while the block runs.
+        """Drop the traffic in these directions while the block runs.
 
         The traffic of a node that restarts meanwhile is dropped too.
         """
 
     def heal(self) -> None:
-        """Drop nothing any more, also after a process that died; safe when nothing is dropped."""
+        """Remove all drop rules, also those of a process that has died. Safe to repeat."""
 
 
 class LinuxBridge:
@@ -84,20 +84,20 @@ class LinuxBridge:
         """Plug in the lab host's end of a node's cable, and switch it on."""
         self.host.check_output("ip link set %s master %s up", cable, self.name)
 
-    def is_one(self, links: Mapping[str, Link]) -> bool:
-        """True when there is a bridge of that name."""
+    def exists(self, links: Mapping[str, Link]) -> bool:
+        """Tell whether the kernel has a bridge of this name."""
         return self.name in links and links[self.name].kind == "bridge"
 
     def ports(self, links: Mapping[str, Link]) -> set[str]:
-        """The names of the interfaces that are plugged in."""
+        """Return the names of the interfaces that are plugged in."""
         return {name for name, link in links.items() if link.master == self.name}
 
     def dropping(self, *ways: Way) -> AbstractContextManager[None]:
-        """Drop what goes these ways, while the block runs."""
+        """Drop the traffic in these directions while the block runs."""
         return packet_filter.dropping(self.host, ways)
 
     def heal(self) -> None:
-        """Drop nothing any more; safe when nothing is dropped."""
+        """Remove all drop rules. Safe to repeat."""
         packet_filter.heal(self.host)
 
 
@@ -113,7 +113,7 @@ class OpenVSwitch:
 
     def create(self) -> None:
         """Make the bridge, without an address; safe when it is there."""
-        self._do(
+        self._run_vsctl(
             "--may-exist add-br %s -- set bridge %s datapath_type=%s",
             self.name,
             self.name,
@@ -122,66 +122,66 @@ class OpenVSwitch:
 
     def remove(self) -> None:
         """Remove the bridge; safe when there is none."""
-        self.host.run(f"ovs-vsctl --timeout={PROMPT} --if-exists del-br %s", self.name)
+        self.host.run(f"ovs-vsctl --timeout={TIMEOUT} --if-exists del-br %s", self.name)
 
     def plug(self, cable: str) -> None:
         """Plug in the lab host's end of a node's cable, and switch it on."""
-        self._do("--may-exist add-port %s %s", self.name, cable)
+        self._run_vsctl("--may-exist add-port %s %s", self.name, cable)
         self.host.check_output("ip link set %s up", cable)
 
-    def is_one(self, links: Mapping[str, Link]) -> bool:
-        """True when Open vSwitch has a bridge of that name."""
-        return self.host.run(f"ovs-vsctl --timeout={PROMPT} br-exists %s", self.name).ok
+    def exists(self, links: Mapping[str, Link]) -> bool:
+        """Tell whether Open vSwitch has a bridge of this name."""
+        return self.host.run(f"ovs-vsctl --timeout={TIMEOUT} br-exists %s", self.name).ok
 
     def ports(self, links: Mapping[str, Link]) -> set[str]:
-        """The names of the interfaces that are plugged in."""
-        if not self.is_one(links):
+        """Return the names of the interfaces that are plugged in."""
+        if not self.exists(links):
             return set()
-        return set(self._do("list-ports %s", self.name).split())
+        return set(self._run_vsctl("list-ports %s", self.name).split())
 
     @contextmanager
     def dropping(self, *ways: Way) -> Iterator[None]:
-        """Drop what goes these ways, while the block runs.
+        """Drop the traffic in these directions while the block runs.
 
         Flows match the cards' addresses: a machine that restarts has another port. A broadcast, as
         an ARP request is, passes; the answer to it does not.
         """
-        fault = secrets.randbelow(LOWER)
-        about = f"cookie={COOKIE + fault:#x},priority={fault % 0xFFFF + 1}"
+        fault_id = secrets.randbelow(LOWER_HALF)
+        flow_header = f"cookie={COOKIE + fault_id:#x},priority={fault_id % 0xFFFF + 1}"
         flows = []
         for way in ways:
-            flows += [f"{about},{match},actions=drop" for match in self._matches(*way)]
+            flows += [f"{flow_header},{match},actions=drop" for match in self._list_matches(*way)]
         self.host.check_output(
-            f"ovs-ofctl --timeout={PROMPT} --bundle add-flows %s -",
+            f"ovs-ofctl --timeout={TIMEOUT} --bundle add-flows %s -",
             self.name,
             input="\n".join(flows).encode(),
         )
         try:
             yield
         finally:
-            self._forget(f"{COOKIE + fault:#x}/-1")
+            self._delete_flows(f"{COOKIE + fault_id:#x}/-1")
 
     def heal(self) -> None:
-        """Drop nothing any more; safe when nothing is dropped."""
-        self._forget(f"{COOKIE:#x}/{LOWER << 32:#x}")
+        """Remove all drop rules. Safe to repeat."""
+        self._delete_flows(f"{COOKIE:#x}/{LOWER_HALF << 32:#x}")
 
-    def _matches(self, froms: list[str], tos: list[str]) -> Iterator[str]:
-        """The flows' matches for one way (ovs-fields(7), Ethernet)."""
-        card = {node.name: node.mac for node in self.host.settings.identities}
-        sources = [f"dl_src={card[name]}" for name in froms] or [""]
-        targets = [f"dl_dst={card[name]}" for name in tos] or [""]
+    def _list_matches(self, senders: list[str], receivers: list[str]) -> Iterator[str]:
+        """Yield the flows' matches for one direction (ovs-fields(7), Ethernet)."""
+        macs = {node.name: node.mac for node in self.host.settings.identities}
+        sources = [f"dl_src={macs[name]}" for name in senders] or [""]
+        targets = [f"dl_dst={macs[name]}" for name in receivers] or [""]
         for source in sources:
             for target in targets:
                 yield f"{source},{target}".strip(",")
 
-    def _forget(self, cookie: str) -> None:
+    def _delete_flows(self, cookie: str) -> None:
         """Delete the flows with this cookie; without a bridge there are none."""
-        self.host.run(f"ovs-ofctl --timeout={PROMPT} del-flows %s cookie={cookie}", self.name)
+        self.host.run(f"ovs-ofctl --timeout={TIMEOUT} del-flows %s cookie={cookie}", self.name)
 
-    def _do(self, command: str, *args: object) -> str:
-        return self.host.check_output(f"ovs-vsctl --timeout={PROMPT} {command}", *args)
+    def _run_vsctl(self, command: str, *args: object) -> str:
+        return self.host.check_output(f"ovs-vsctl --timeout={TIMEOUT} {command}", *args)
 
 
-def bridge(host: Host) -> Bridge:
-    """The bridge that the lab's settings ask for."""
+def choose_bridge(host: Host) -> Bridge:
+    """Return the kind of bridge that the lab's settings ask for."""
     return OpenVSwitch(host) if host.settings.bridge_type == "openvswitch" else LinuxBridge(host)

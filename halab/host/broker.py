@@ -27,7 +27,7 @@ from halab.core.timeouts import seconds
 
 #: Seconds that a client waits for an answer, times HALAB_TIMEOUT_SCALE: longer than any verb takes.
 #: Each verb has limits of its own; copying the disks of virtual machines takes longest.
-ANSWER = 700
+ANSWER_TIMEOUT = 700
 
 
 class Message(BaseModel):
@@ -63,19 +63,19 @@ class Client:
         """
 
         def get() -> Any:
-            with self._connected() as link, link.makefile("rb") as answer:
+            with self._connect() as link, link.makefile("rb") as answer:
                 result = _exchange(link, answer, verb, arguments)
-            return _adapter(kind).validate_python(result)
+            return _get_adapter(kind).validate_python(result)
 
         return answers.ask(get, kind, "broker", verb, json.dumps(arguments, default=str))
 
     @contextmanager
     def talk(self, verb: str, **arguments: object) -> Iterator[socket.socket]:
-        """Ask for a verb that starts a program, and give a socket: its stdin and stdout.
+        """Request a verb that starts a program, and yield a socket to its stdin and stdout.
 
         Raises as `ask` does.
         """
-        with self._connected() as link:
+        with self._connect() as link:
             # Unbuffered: what follows the answer belongs to the program.
             with link.makefile("rb", buffering=0) as answer:
                 _exchange(link, answer, verb, arguments)
@@ -85,14 +85,14 @@ class Client:
     @property
     def answers(self) -> bool:
         """True when a broker listens."""
-        with suppress(HostDown), self._connected():
+        with suppress(HostDown), self._connect():
             return True
         return False
 
     @contextmanager
-    def _connected(self) -> Iterator[socket.socket]:
+    def _connect(self) -> Iterator[socket.socket]:
         with socket.socket(socket.AF_UNIX) as link:
-            link.settimeout(seconds(ANSWER))
+            link.settimeout(seconds(ANSWER_TIMEOUT))
             try:
                 link.connect(str(self.path))
             except OSError as error:
@@ -102,28 +102,28 @@ class Client:
 
 
 @cache
-def _adapter(kind: Any) -> TypeAdapter:
-    """Kept, because making one takes as long as half a request."""
+def _get_adapter(kind: Any) -> TypeAdapter:
+    """Return a validator for a type. It is cached, because it is slow to make."""
     return TypeAdapter(kind)
 
 
 def _exchange(
-    link: socket.socket, answers: IO[bytes] | socket.SocketIO, verb: str, arguments: dict
+    link: socket.socket, stream: IO[bytes] | socket.SocketIO, verb: str, arguments: dict
 ) -> Any:
     """Send a request, and return the result in its answer. Raises as `Client.ask` does."""
     request = Request.model_construct(verb=verb, arguments=arguments)
     with suppress(BrokenPipeError):  # refused while we still send: the answer says why
         link.sendall(request.model_dump_json().encode() + b"\n")
-    return read_answer(answers, verb)
+    return read_answer(stream, verb)
 
 
-def read_answer(answers: IO[bytes] | socket.SocketIO, verb: str) -> Any:
+def read_answer(stream: IO[bytes] | socket.SocketIO, verb: str) -> Any:
     """Read the answer to a request, and return its result. Raises as `Client.ask` does.
 
-    A program may send steps before its answer (`halab.core.progress_events`); they are told here.
+    A program may send steps before its answer (`halab.core.progress_events`); we publish them.
     """
     try:
-        while (line := answers.readline()).startswith(progress_events.LINE_PREFIX.encode()):
+        while (line := stream.readline()).startswith(progress_events.LINE_PREFIX.encode()):
             progress_events.publish_line(line.decode())
     except TimeoutError:
         raise DeadlinePassed(f"the lab's broker did not answer `{verb}` in time") from None

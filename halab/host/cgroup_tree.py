@@ -1,4 +1,4 @@
-"""Where a lab's cgroups are, and which processes they have (cgroups(7)). This only reads."""
+"""Find a lab's cgroups and their processes (cgroups(7)). This module changes nothing."""
 
 import os
 from pathlib import Path
@@ -7,27 +7,27 @@ ROOT = Path("/sys/fs/cgroup")
 CONTROLLERS = ("cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "blkio", "pids")
 
 
-def pure_v2(root: Path = ROOT) -> bool:
-    """True when the machine has only the unified hierarchy (cgroups(7))."""
+def is_pure_v2(root: Path = ROOT) -> bool:
+    """Tell whether the machine has only the unified hierarchy of cgroup v2."""
     return (root / "cgroup.controllers").exists()
 
 
-def hierarchies(root: Path = ROOT) -> list[Path]:
-    """The v1 hierarchies that this machine has mounted, systemd's named one included."""
+def list_hierarchies(root: Path = ROOT) -> list[Path]:
+    """Return the v1 hierarchies that this machine has mounted, including systemd's."""
     names = (*CONTROLLERS, "systemd")
     return [root / name for name in names if (root / name / "cgroup.procs").exists()]
 
 
-def folders(lab: str, root: Path = ROOT) -> list[Path]:
-    """The folders that are this lab's, whether they exist or not."""
-    parents = [root] if pure_v2(root) else hierarchies(root)
+def list_folders(lab: str, root: Path = ROOT) -> list[Path]:
+    """Return this lab's cgroup folders, whether they exist or not."""
+    parents = [root] if is_pure_v2(root) else list_hierarchies(root)
     return [parent / f"halab-{lab}" for parent in parents]
 
 
-def processes(lab: str) -> set[int]:
-    """The pids of all processes in the lab's subtree, also those of its nodes."""
-    found: set[int] = set()
-    for folder in folders(lab):
+def list_pids(lab: str) -> set[int]:
+    """Return the pids of all processes in the lab's cgroups, including those of its nodes."""
+    all_pids: set[int] = set()
+    for folder in list_folders(lab):
         for path, _, files in os.walk(folder):
             if "cgroup.procs" not in files:
                 continue
@@ -35,5 +35,5 @@ def processes(lab: str) -> set[int]:
                 pids = Path(path, "cgroup.procs").read_text().split()
             except OSError:  # the group is gone, or it is a threaded one (cgroups(7))
                 continue
-            found |= {int(pid) for pid in pids}
-    return found
+            all_pids |= {int(pid) for pid in pids}
+    return all_pids

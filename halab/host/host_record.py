@@ -57,17 +57,17 @@ class HostRecord(BaseModel):
         return ENGINES.get((str(self.settings.get("engine")), str(self.settings.get("host"))))
 
     @property
-    def two_sides(self) -> bool:
+    def has_two_sides(self) -> bool:
         """True when notebooks run on a side of their own (`halab.host.student_side`)."""
         return self.capabilities is not None and self.capabilities.private_host
 
     @property
     def student(self) -> int:
         """The id, on the machine, of the user that notebooks run as."""
-        return STUDENTS.outside if self.two_sides else self.uid
+        return STUDENTS.outside if self.has_two_sides else self.uid
 
     def load_settings(self) -> Settings:
-        """The lab's settings. Raises LabError when this version of halab does not know them."""
+        """Return the lab's settings. Raises LabError if this halab cannot read them."""
         try:
             return Settings(**self.settings)
         except ValidationError as error:

@@ -1,6 +1,6 @@
-"""The lab host: private namespaces with their own libvirtd, where the nodes live and notebooks run.
+"""The lab host: private namespaces with their own libvirtd, for the nodes and the notebooks.
 
-Its life is apart from that of the nodes: `halab up` on the machine starts it, chapter 01 makes the
+It starts and ends apart from the nodes: `halab up` on the machine starts it, chapter 01 makes the
 nodes in it, and `halab stop` or `halab down` on the machine ends it. When its first process dies,
 every process in it dies with it. The lab's folder stays until `halab down`.
 """
@@ -37,31 +37,31 @@ PASSED_ON = re.compile(
 #: A proxy is for downloads. It cannot reach the nodes, and its address may have a password.
 PROXY = re.compile(r"(?i)(https?|all|no)_proxy")
 
-#: Names the lab whose lab host a process runs in.
-INSIDE = "HALAB_INSIDE"
-#: A lab host shares the user's files with the machine, and none of these.
+#: The environment variable that names the lab in whose lab host a process runs.
+INSIDE_VARIABLE = "HALAB_INSIDE"
+#: The namespaces of a lab host, as options of unshare(1) and nsenter(1).
 NAMESPACES = ("--net", "--mount", "--uts", "--ipc", "--pid", "--cgroup")
 #: libvirt's socket for clients that may only look (libvirtd.conf(5), unix_sock_ro_perms).
 LIBVIRT_READ_ONLY = "/run/libvirt/libvirt-sock-ro"
 #: Runs a program in the folder "$0", or in / where notebooks do not see that folder.
 IN_FOLDER = 'cd "$0" 2> /dev/null || cd /; exec "$@"'
-#: What always works on a lab that is damaged.
+#: The advice that always works for a damaged lab.
 START_AFRESH = "halab down, then halab up"
-#: What repairs a lab whose files are whole, and loses nothing.
+#: The advice for a lab whose files are intact; it loses nothing.
 RESTART = "halab stop, then halab up"
 
 
 @contextmanager
-def readable() -> Iterator[None]:
-    """Let the lab's owner and the nodes' users read what root makes in the block.
+def readable_umask() -> Iterator[None]:
+    """Use the umask 022 in this block, so that other users can read what root creates.
 
-    The caller's shell may have a umask(2) that forbids it.
+    The lab's owner and the nodes' users need that, and the caller's umask(2) may forbid it.
     """
-    before = os.umask(0o022)
+    saved_umask = os.umask(0o022)
     try:
         yield
     finally:
-        os.umask(before)
+        os.umask(saved_umask)
 
 
 class Host:
@@ -86,12 +86,12 @@ class Host:
 
     @property
     def record(self) -> HostRecord:
-        """What it was started with.
+        """The settings, the image and the owner that the lab host was started with.
 
         Raises HostDown when it does not run, and LabError when it runs and its record is missing or
         damaged.
         """
-        record = self._read(self.paths.host_record, HostRecord, self._needs_an_end)
+        record = self._read_record(self.paths.host_record, HostRecord, self._has_remains)
         if record is None:
             raise HostDown(f"lab {self.settings.name} is not running", fix="halab up")
         return record
@@ -102,7 +102,7 @@ class Host:
 
         Raises LabError when it runs and its record is missing or damaged.
         """
-        process = self._read(
+        process = self._read_record(
             self.paths.process_record, Process, lambda: self.find_holder() is not None
         )
         return process if process and process.alive else None
@@ -129,20 +129,22 @@ class Host:
                 fix="on your machine, run `halab stop` and then `halab up`; your cluster stays",
             )
 
-    def _read[T](self, path: Path, kind: type[T], needs_an_end: Callable[[], bool]) -> T | None:
-        """A record; None when it is missing or damaged and there is nothing that needs an end.
+    def _read_record[T](
+        self, path: Path, kind: type[T], is_required: Callable[[], bool]
+    ) -> T | None:
+        """Read a record, or return None if it is missing or damaged.
 
-        Raises LabError when there is.
+        If `is_required()` says that the lab exists nevertheless, raise LabError instead.
         """
         name = self.settings.name
         fix = RESTART if kind is Process and self._can_stop else START_AFRESH
         try:
             record = read_record(path, kind, fix=fix)
         except LabError:
-            if needs_an_end():
+            if is_required():
                 raise
             return None
-        if record is None and needs_an_end():
+        if record is None and is_required():
             self.refuse_outdated()
             raise LabError(f"lab {name} has lost its record {path}", fix=fix)
         return record
@@ -151,13 +153,13 @@ class Host:
     def _can_stop(self) -> bool:
         return self.settings.capabilities.private_host and self.paths.host_record.exists()
 
-    def _needs_an_end(self) -> bool:
-        """Is there something that only `halab down` ends, whatever the records say?"""
+    def _has_remains(self) -> bool:
+        """Tell whether processes, nodes or disks exist that only `halab down` would remove."""
         return (
-            os.environ.get(INSIDE) == self.settings.name
+            os.environ.get(INSIDE_VARIABLE) == self.settings.name
             or self.find_holder() is not None
-            or self.survives
-            or saved_clusters.resumable(self.paths)
+            or self.nodes_outlive_it
+            or saved_clusters.is_resumable(self.paths)
         )
 
     # -- what it is ----------------------------------------------------------------------------
@@ -165,14 +167,14 @@ class Host:
     @property
     def inside(self) -> bool:
         """True when this process runs in this lab host."""
-        if os.environ.get(INSIDE) != self.settings.name:
+        if os.environ.get(INSIDE_VARIABLE) != self.settings.name:
             return False
         # The lab host of existing machines shares the machine's /run.
         return LAB_HOST_MARKER.exists() or bool(self.record.settings.get("machines"))
 
     @property
-    def survives(self) -> bool:
-        """Do its nodes and its network belong to this machine (`host = "system"`)?
+    def nodes_outlive_it(self) -> bool:
+        """True if the nodes and their network belong to this machine (`host = "system"`).
 
         If so, they stay when no process of the lab host runs any more.
         """
@@ -223,16 +225,17 @@ class Host:
         )
 
     def _run(self, line: str, timeout: float, input: bytes | None) -> Result:
+        """Run a command line directly if we are root or outside, else through the supervisor."""
         argv = ["sh", "-c", line]
         if not self.inside:
-            argv = self.command_inside(*argv, as_root=True)
+            argv = self.build_command_inside(*argv, as_root=True)
         if not self.inside or os.geteuid() == 0:
             result = run_here(*argv, timeout=timeout, input=input, where="host")
             return replace(result, command=line)
         request = {"argv": ["sh", "-c", line], "timeout": timeout}
         if input is not None:
             request["input"] = base64.b64encode(input).decode()
-        answer = self._ask(request, timeout + 5)
+        answer = self._ask_supervisor(request, timeout + 5)
         if "error" in answer:
             error = DeadlinePassed if answer["error"] == "DeadlinePassed" else LabError
             raise error(f"lab host: `{line}` within {timeout:g} s", answer["message"])
@@ -245,7 +248,7 @@ class Host:
         timeout: float = 60,
         input: bytes | None = None,
     ) -> str:
-        """Like `run`, but gives stdout and raises LabError when the exit status is not 0."""
+        """Run a command as `run` does, and return stdout. Raises LabError if it fails."""
         return self.run(command, *args, timeout=timeout, input=input).check(LabError)
 
     @property
@@ -253,14 +256,14 @@ class Host:
         """Where its commands run, for messages."""
         return "host"
 
-    def _ask(self, request: dict, timeout: float) -> dict:
-        """Send one request to the supervisor, and give its answer. Raises HostDown."""
-        with self._connection(timeout) as link:
+    def _ask_supervisor(self, request: dict, timeout: float) -> dict:
+        """Send one request to the supervisor, and return its answer. Raises HostDown."""
+        with self._connect(timeout) as link:
             try:
                 link.sendall(json.dumps(request).encode() + b"\n")
                 line = link.makefile("rb").readline()
             except OSError as error:
-                raise self._silent(error) from None
+                raise self._make_no_answer_error(error) from None
         if not line.endswith(b"\n"):
             raise HostDown(
                 f"lab {self.settings.name} refused the connection: it has just ended, or you are "
@@ -270,16 +273,16 @@ class Host:
         return json.loads(line)
 
     @contextmanager
-    def _connection(self, timeout: float | None = None) -> Iterator[socket.socket]:
+    def _connect(self, timeout: float | None = None) -> Iterator[socket.socket]:
         with socket.socket(socket.AF_UNIX) as link:
             link.settimeout(timeout)
             try:
                 link.connect(str(self.paths.socket))
             except OSError as error:
-                raise self._silent(error) from None
+                raise self._make_no_answer_error(error) from None
             yield link
 
-    def _silent(self, error: OSError) -> HostDown:
+    def _make_no_answer_error(self, error: OSError) -> HostDown:
         name = self.settings.name
         return HostDown(f"lab {name} does not answer: {error.strerror or error}", fix="halab up")
 
@@ -291,7 +294,7 @@ class Host:
 
         A second one calls `waiting` once and waits for the first.
         """
-        with readable():
+        with readable_umask():
             self.settings.state.mkdir(parents=True, exist_ok=True)
         with lock_or_wait(self.paths.change_lock, waiting) as file:
             self.lock = (file.fileno(),)
@@ -301,7 +304,7 @@ class Host:
                 self.lock = ()
 
     def holders(self) -> list[Process]:
-        """What holds the namespaces, recorded or not.
+        """Return the living processes that hold the namespaces: recorded, or found by search.
 
         A zombie does not hold them: where process 1 does not reap, as in a container, it stays.
         """
@@ -311,14 +314,14 @@ class Host:
         return [process for process in (recorded, self.find_holder()) if process and process.alive]
 
     def find_holder(self) -> Process | None:
-        """The process that holds the namespaces, found in the lab's cgroups; or None.
+        """Search the lab's cgroups for the process that holds the namespaces; None without one.
 
         No record is needed for it: the holder joins the lab's cgroups first of all processes, and
         it has the lab's folder among its arguments. A lab of the same name with another
         `HALAB_STATE` has another folder.
         """
         members = []
-        for pid in cgroup_tree.processes(self.settings.name):
+        for pid in cgroup_tree.list_pids(self.settings.name):
             with suppress(OSError):
                 arguments = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
                 if os.fsencode(self.folder) in arguments:
@@ -329,15 +332,15 @@ class Host:
     @property
     def student_mounts(self) -> str:
         """The file of the mount namespace of the student's side. Raises HostDown, LabError."""
-        return f"/proc/{self._first.children[0]}/fd/{student_side.MOUNTS}"
+        return f"/proc/{self._first_process.children[0]}/fd/{student_side.MOUNTS}"
 
     @property
     def machine_mounts(self) -> str:
         """The file of the mount namespace of the machine's side. Raises HostDown, LabError."""
-        return f"/proc/{self._first.pid}/ns/mnt"
+        return f"/proc/{self._first_process.pid}/ns/mnt"
 
     @property
-    def _first(self) -> Process:
+    def _first_process(self) -> Process:
         """The first process in the lab host. Raises HostDown, LabError."""
         process = self.process
         children = process.children if process else []
@@ -345,64 +348,68 @@ class Host:
             raise HostDown(f"lab {self.settings.name} is not running", fix="halab up")
         return Process.from_pid(children[0])
 
-    def command_inside(self, *argv: str, as_root: bool = False) -> list[str]:
-        """The command line that runs `argv` in the lab host. Needs root.
+    def build_command_inside(self, *argv: str, as_root: bool = False) -> list[str]:
+        """Return the command line that runs `argv` in the lab host. It needs root.
 
         It runs as notebooks do, or with `as_root` on the machine's side. Raises HostDown, and
         LabError when a record is missing or damaged, or when the lab is outdated.
         """
         self.refuse_outdated()
-        first, record = self._first, self.record
-        theirs = record.two_sides and not as_root
+        first_process, record = self._first_process, self.record
+        is_student_side = record.has_two_sides and not as_root
         owner = pwd.getpwuid(0 if as_root else record.uid)
-        # Whoever ends nsenter means the command behind it, which would go on without this.
-        user = ["setpriv", "--pdeathsig", "TERM"]
-        enter = ["nsenter", f"--target={first.pid}", *NAMESPACES, "--"]
-        if theirs:
+        # When nsenter is killed, the command that it has started must end too.
+        setpriv = ["setpriv", "--pdeathsig", "TERM"]
+        nsenter = ["nsenter", f"--target={first_process.pid}", *NAMESPACES, "--"]
+        if is_student_side:
             shared = [option for option in NAMESPACES if option not in ("--mount", "--ipc")]
-            enter = student_side.entrance(first.children[0], f"--target={first.pid}", *shared)
+            nsenter = student_side.build_entry_prefix(
+                first_process.children[0], f"--target={first_process.pid}", *shared
+            )
         elif owner.pw_uid != 0:
-            user += [f"--reuid={owner.pw_uid}", f"--regid={owner.pw_gid}", "--init-groups"]
+            setpriv += [f"--reuid={owner.pw_uid}", f"--regid={owner.pw_gid}", "--init-groups"]
         return [
-            *(_without_secrets() if theirs else ()),
-            *enter,
-            *user,
+            *(_build_env_filter() if is_student_side else ()),
+            *nsenter,
+            *setpriv,
             *("sh", "-c", IN_FOLDER, os.getcwd()),
             "env",
-            # The record in there has the inventory, and the network that halab.toml gives beside
-            # it.
+            # Inside, these settings come from the lab host's record.
             *(f"--unset={PREFIX}{key}" for key in ("ENGINE", "HOST", "MACHINES")),
             *(f"--unset={name}" for name in os.environ if PROXY.fullmatch(name)),
-            *(f"{key}={value}" for key, value in self._environment(owner, record, as_root).items()),
+            *(
+                f"{key}={value}"
+                for key, value in self._build_environment(owner, record, as_root).items()
+            ),
             *argv,
         ]
 
-    def _environment(
+    def _build_environment(
         self, owner: pwd.struct_passwd, record: HostRecord, as_root: bool
     ) -> dict[str, str]:
-        """Variables of a command in the lab host: the caller's halab.toml counts there too."""
+        """Return the variables that tell a command in the lab host its user and its lab."""
         environment = {
-            INSIDE: self.settings.name,
+            INSIDE_VARIABLE: self.settings.name,
             "HOME": owner.pw_dir,
             "USER": owner.pw_name,
             "LOGNAME": owner.pw_name,
         }
-        if record.two_sides and not as_root:
+        if record.has_two_sides and not as_root:
             environment |= {"HOME": student_side.HOME, "USER": "root", "LOGNAME": "root"}
-        if not as_root and (uri := virsh_address.uri(self.settings)):
+        if not as_root and (uri := virsh_address.get_uri(self.settings)):
             environment["LIBVIRT_DEFAULT_URI"] = uri
-        given = self.settings.scale_timeouts(record.slowness)
+        settings = self.settings.scale_timeouts(record.slowness)
         for key in ("name", "state", "timeout_scale"):
-            environment[f"{PREFIX}{key.upper()}"] = str(getattr(given, key))
+            environment[f"{PREFIX}{key.upper()}"] = str(getattr(settings, key))
         if course := record.settings.get("course"):
             environment[f"{PREFIX}COURSE"] = course
-        if self.survives:
+        if self.nodes_outlive_it:
             for key in ("engine", "host"):
                 environment[f"{PREFIX}{key.upper()}"] = record.settings[key]
         return environment
 
 
-def _without_secrets() -> list[str]:
-    """Run a program without most variables of the caller: notebooks can read what it has."""
+def _build_env_filter() -> list[str]:
+    """Return a command prefix that drops most of our variables, which notebooks could read."""
     kept = [f"{name}={value}" for name, value in os.environ.items() if PASSED_ON.fullmatch(name)]
     return ["env", "--ignore-environment", *kept]

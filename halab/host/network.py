@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager, contextmanager
 from halab.access.addresses import Place, parse_addresses
 from halab.core.capabilities import make_unsupported_error
 from halab.core.errors import LabError, MachineLacks, UsageError
-from halab.host.bridge import Link, Way, bridge
+from halab.host.bridge import Link, Way, choose_bridge
 lazy from halab.host.lab_host import Host
 
 #: The table of the lab's rules (nft(8)), and what it holds; `%s` are its name and a match.
@@ -28,7 +28,7 @@ table ip %s {
 
 
 def parse_links(text: str) -> dict[str, Link]:
-    """Name -> Link, from the output of `ip -j -d link` (ip-link(8)). Raises LabError."""
+    """Return name -> Link from the output of `ip -j -d link` (ip-link(8)). Raises LabError."""
     links = {}
     try:
         for link in json.loads(text):
@@ -62,7 +62,7 @@ class LabNetwork(ABC):
 
     @abstractmethod
     def plug(self, node: str) -> None:
-        """Plug the cable of a running node in, where the lab has its cables."""
+        """Plug in the cable of a running node, if the lab owns the cables."""
 
     @abstractmethod
     def faults(self, nodes: Iterable[str]) -> dict[str, str]:
@@ -70,60 +70,60 @@ class LabNetwork(ABC):
 
     def up(self) -> None:
         """Make the state at the end of chapter 01: bridge, forwarding and translation."""
-        raise self._refused()
+        raise self._make_refusal()
 
     def down(self) -> None:
         """Undo `up`; safe when there is nothing."""
-        raise self._refused()
+        raise self._make_refusal()
 
     def create_bridge(self) -> None:
         """Make the bridge with the host's address, and set it up; safe when it is there."""
-        raise self._refused()
+        raise self._make_refusal()
 
     def remove_bridge(self) -> None:
         """Remove the bridge; safe when there is none."""
-        raise self._refused()
+        raise self._make_refusal()
 
     @property
     def links(self) -> dict[str, Link]:
         """The lab host's interfaces by name."""
-        raise self._refused()
+        raise self._make_refusal()
 
     @property
     def ports(self) -> set[str]:
         """The names of what is plugged into the bridge."""
-        raise self._refused()
+        raise self._make_refusal()
 
     @property
     def forwarding(self) -> bool:
         """True when the lab host's kernel forwards packets (net.ipv4.ip_forward)."""
-        raise self._refused()
+        raise self._make_refusal()
 
     def set_forwarding(self, on: bool) -> None:
         """Let the lab host's kernel forward packets, or not."""
-        raise self._refused()
+        raise self._make_refusal()
 
     def set_masquerading(self, on: bool) -> None:
         """Translate the nodes' addresses to the host's own on the way out, or not."""
-        raise self._refused()
+        raise self._make_refusal()
 
     def switch(self, node: str, *, on: bool) -> None:
         """Switch the host's end of a node's cable on or off."""
-        raise self._refused()
+        raise self._make_refusal()
 
     def dropping(self, *ways: Way) -> AbstractContextManager[None]:
-        """Drop what goes these ways, while the block runs."""
-        raise self._refused()
+        """Drop the traffic in these directions while the block runs."""
+        raise self._make_refusal()
 
     def disturbed(self, node: str, loss: float, delay: float) -> AbstractContextManager[None]:
         """Lose packets (percent) and delay them (ms) on the way to a node, while the block runs."""
-        raise self._refused()
+        raise self._make_refusal()
 
     def heal(self, nodes: Iterable[str]) -> None:
         """Undo every fault of the network; safe when there is none."""
-        raise self._refused()
+        raise self._make_refusal()
 
-    def _refused(self) -> UsageError:
+    def _make_refusal(self) -> UsageError:
         return make_unsupported_error(self.settings.engine, "change the network of its nodes")
 
 
@@ -132,7 +132,7 @@ class Network(LabNetwork):
 
     def __init__(self, host: Host) -> None:
         super().__init__(host)
-        self.bridge = bridge(host)
+        self.bridge = choose_bridge(host)
 
     def __repr__(self) -> str:
         return f"<network {self.settings.bridge} {self.settings.subnet}>"
@@ -144,11 +144,11 @@ class Network(LabNetwork):
 
     def create_bridge(self) -> None:
         """Make the bridge with the host's address, and set it up; safe when it is there."""
-        s = self.settings
+        settings = self.settings
         self.bridge.create()
-        address = f"{s.host_address}/{s.subnet.prefixlen}"
+        address = f"{settings.host_address}/{settings.subnet.prefixlen}"
         command = "ip addr replace %s dev %s; ip link set %s up"
-        self.host.check_output(command, address, s.bridge, s.bridge)
+        self.host.check_output(command, address, settings.bridge, settings.bridge)
 
     def plug(self, node: str) -> None:
         """Plug the cable of a running node into the bridge: a new bridge has no cables."""
@@ -169,23 +169,23 @@ class Network(LabNetwork):
         return self.bridge.ports(self.links)
 
     def faults(self, nodes: Iterable[str]) -> dict[str, str]:
-        """What keeps these nodes from the bridge: interface -> what is wrong with it.
+        """Return what keeps these nodes from the bridge: interface -> what is wrong with it.
 
         Empty when all are plugged in.
         """
         links, bridge = self.links, self.settings.bridge
         ports = self.bridge.ports(links)
-        found = {}
+        problems = {}
         for name in (*nodes, bridge):
             if name not in links:
-                found[name] = "no such interface"
+                problems[name] = "no such interface"
             elif not links[name].up:
-                found[name] = "switched off"
+                problems[name] = "switched off"
             elif name != bridge and name not in ports:
-                found[name] = f"not plugged into {bridge}"
-        if not self.bridge.is_one(links):
-            found[bridge] = "not a bridge"
-        return found
+                problems[name] = f"not plugged into {bridge}"
+        if not self.bridge.exists(links):
+            problems[bridge] = "not a bridge"
+        return problems
 
     @property
     def forwarding(self) -> bool:
@@ -200,11 +200,11 @@ class Network(LabNetwork):
         """Translate the nodes' addresses to the host's own on the way out, or not (nft(8))."""
         rules = f"table ip {TABLE} {{}}\ndelete table ip {TABLE}\n"
         if on:
-            s = self.settings
-            leaving = 'oifname "eth0"'
-            if not s.capabilities.private_host:
-                leaving = f'ip saddr {s.subnet} oifname != "{s.bridge}"'
-            rules += RULES % (TABLE, leaving)
+            settings = self.settings
+            outbound_match = 'oifname "eth0"'
+            if not settings.capabilities.private_host:
+                outbound_match = f'ip saddr {settings.subnet} oifname != "{settings.bridge}"'
+            rules += RULES % (TABLE, outbound_match)
         self.host.check_output("nft -f -", input=rules.encode())
         if self.settings.capabilities.private_host:
             # A connection in use keeps the translation that an earlier rule gave it.
@@ -220,7 +220,7 @@ class Network(LabNetwork):
         self.host.check_output("ip link set %s %s", node, "up" if on else "down")
 
     def dropping(self, *ways: Way) -> AbstractContextManager[None]:
-        """Drop what goes these ways on the bridge, while the block runs."""
+        """Drop the traffic in these directions while the block runs."""
         return self.bridge.dropping(*ways)
 
     @contextmanager

@@ -20,21 +20,23 @@ Way = tuple[list[str], list[str]]
 #: Each fault has a table whose name begins like this.
 _PREFIX = "halab_fault_"
 #: Seconds between two polls for new cables. A node needs longer than this to boot.
-_POLL = 0.2
+_POLL_SECONDS = 0.2
 
 
 @contextmanager
 def dropping(host: Host, ways: Iterable[Way]) -> Iterator[None]:
-    """Drop what goes these ways, while the block runs. Raises LabError."""
+    """Drop the traffic in these directions while the block runs. Raises LabError."""
     table = f"netdev {_PREFIX}{secrets.token_hex(4)}"
     commands = [f"add table {table}", f"add chain {table} drops"]
     for senders, receivers in ways:
-        commands.append(f"add rule {table} drops {_match(host, senders, receivers)} drop")
-    interfaces = _interfaces(host)
+        commands.append(f"add rule {table} drops {_build_match(host, senders, receivers)} drop")
+    interfaces = _list_interfaces(host)
     for index, name in interfaces.items():
-        commands += _hook(host, table, index, name)
+        commands += _build_hook(host, table, index, name)
     ended = Event()
-    follower = Thread(target=_follow, args=(host, table, set(interfaces), ended), daemon=True)
+    follower = Thread(
+        target=_hook_new_cables, args=(host, table, set(interfaces), ended), daemon=True
+    )
     try:
         _apply(host, commands)
         follower.start()
@@ -45,29 +47,29 @@ def dropping(host: Host, ways: Iterable[Way]) -> Iterator[None]:
 
 
 def heal(host: Host, but: Collection[str] = ()) -> None:
-    """Delete the tables of all faults but these; safe when there is none."""
-    for name in tables(host):
+    """Delete the tables of all faults, except those named in `but`. Safe to repeat."""
+    for name in list_tables(host):
         if name not in but:
             host.run("nft delete table netdev %s", name)
 
 
-def tables(host: Host) -> list[str]:
-    """The names of the tables of all faults."""
+def list_tables(host: Host) -> list[str]:
+    """Return the names of the tables of all faults."""
     answer = host.run("nft --json list tables netdev")
     if not answer.ok:  # a kernel without this family has no such table
         return []
     items = json.loads(answer.stdout)["nftables"]
     names = [item.get("table", {}).get("name", "") for item in items]
-    # nft would parse a notebook's name as commands.
+    # A notebook can make tables too, and nft would parse a crafted name as commands.
     return [name for name in names if re.fullmatch(rf"{_PREFIX}\w+", name)]
 
 
-def _match(host: Host, senders: list[str], receivers: list[str]) -> str:
-    """The match for one way. On its way out, only a packet's MAC address names its sender."""
-    cards = {node.name: node.mac for node in host.settings.identities}
+def _build_match(host: Host, senders: list[str], receivers: list[str]) -> str:
+    """Return nft's match for one direction. On egress, only the MAC address names the sender."""
+    macs = {node.name: node.mac for node in host.settings.identities}
     parts = []
     if senders:
-        addresses = ", ".join(cards[name] for name in senders)
+        addresses = ", ".join(macs[name] for name in senders)
         parts.append(f"ether saddr {{ {addresses} }}")
     if receivers:
         cables = ", ".join(f'"{name}"' for name in receivers)
@@ -75,15 +77,15 @@ def _match(host: Host, senders: list[str], receivers: list[str]) -> str:
     return " ".join(parts)
 
 
-def _interfaces(host: Host) -> dict[int, str]:
-    """Index -> name of the bridge and of the cables. A node without power has no cable."""
+def _list_interfaces(host: Host) -> dict[int, str]:
+    """Return index -> name for the bridge and the cables. A node that is off has no cable."""
     names = {host.settings.bridge, *(node.name for node in host.settings.identities)}
     links = json.loads(host.check_output("ip -j link"))
     return {link["ifindex"]: link["ifname"] for link in links if link["ifname"] in names}
 
 
-def _hook(host: Host, table: str, index: int, name: str) -> list[str]:
-    """The commands that apply a fault's rules to one interface."""
+def _build_hook(host: Host, table: str, index: int, name: str) -> list[str]:
+    """Return the nft commands that apply a fault's rules to one interface."""
     chain = f"{table} link{index}"
     hook = "ingress" if name == host.settings.bridge else "egress"
     return [
@@ -92,16 +94,16 @@ def _hook(host: Host, table: str, index: int, name: str) -> list[str]:
     ]
 
 
-def _follow(host: Host, table: str, hooked: set[int], ended: Event) -> None:
+def _hook_new_cables(host: Host, table: str, hooked: set[int], ended: Event) -> None:
     """Apply a fault's rules to each new cable, until the fault has ended.
 
     A node that restarts gets a new cable, and older kernels remove a chain with its interface.
     """
-    while not ended.wait(_POLL):
+    while not ended.wait(_POLL_SECONDS):
         with suppress(HalabError):  # the cable or the table has just gone
-            for index, name in _interfaces(host).items():
+            for index, name in _list_interfaces(host).items():
                 if index not in hooked:
-                    _apply(host, _hook(host, table, index, name))
+                    _apply(host, _build_hook(host, table, index, name))
                     hooked.add(index)
 
 

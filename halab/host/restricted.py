@@ -13,10 +13,10 @@ import signal
 import stat
 import sys
 
-#: The calls that set a file's mode -> the place of that argument. mkdir(2) ignores both bits.
+#: The calls that set a file's mode -> the index of that argument. mkdir(2) ignores both bits.
 MODE = {"chmod": 1, "fchmod": 1, "fchmodat": 2, "fchmodat2": 2, "creat": 1, "open": 2, "openat": 3}
 MODE |= {"mknod": 1, "mknodat": 2}
-#: A filter cannot read the arguments of these. Programs take the error for an older system.
+#: Call -> its error. A filter cannot read these calls' arguments; on ENOSYS, programs fall back.
 REFUSED = dict.fromkeys(("openat2", "io_uring_setup", "setxattrat"), errno.ENOSYS)
 #: A file capability is an extended attribute (capabilities(7)).
 REFUSED |= dict.fromkeys(("setxattr", "lsetxattr", "fsetxattr"), errno.ENOTSUP)
@@ -48,9 +48,9 @@ def forbid_privileged_files() -> None:
         number = NUMBERS.get(call) or seccomp.seccomp_syscall_resolve_name(call.encode())
         _check(seccomp.seccomp_rule_add(rules, _ERRNO | error, number, len(when), *when))
 
-    for call, place in MODE.items():
+    for call, argument_index in MODE.items():
         for bit in (stat.S_ISUID, stat.S_ISGID):
-            refuse(call, errno.EPERM, _Comparison(place, _MASKED_EQ, bit, bit))
+            refuse(call, errno.EPERM, _Comparison(argument_index, _MASKED_EQ, bit, bit))
     for call, error in REFUSED.items():
         refuse(call, error)
     _check(seccomp.seccomp_attr_set(rules, _NO_NEW_PRIVS, 0))

@@ -1,4 +1,4 @@
-"""What a lab's folder keeps of its cluster when no process of the lab is left.
+"""The files in which a lab's folder stores its clusters, so that they outlast the lab host.
 
     nodes/                  the disks
     records/cluster.json    the rest of the cluster: what the chapters made on the lab host
@@ -29,17 +29,17 @@ from halab.core.locks import is_held
 from halab.core.paths import LabPaths
 from halab.core.records import read_record
 
-CLUSTER, ABOUT = "cluster.json", "about.json"
-#: What replaces a cluster for the time of incidents.
+CLUSTER_FILE, ABOUT_FILE = "cluster.json", "about.json"
+#: The value of `Replaced.by` for a cluster that is set aside during incidents.
 INCIDENT = "halab incident"
-#: The maker of a cluster of halab's that no running command may remove without a copy.
+#: The `read_maker` of a cluster that an earlier command made. No command may remove it without a copy.
 EARLIER = "earlier"
-#: So many of a student's clusters stay, and so many of halab's beside them.
-MOST, MOST_OF_HALAB = 10, 3
+#: How many clusters a lab keeps: of the student's, and of those that halab made.
+MAX_KEPT, MAX_KEPT_OF_HALAB = 10, 3
 
 
 class Cluster(BaseModel):
-    """All of a cluster but its disks."""
+    """Everything about a cluster except its disks: what the chapters made on the lab host."""
 
     #: The nodes that libvirt knows.
     nodes: list[str] = []
@@ -65,158 +65,165 @@ class Replaced(BaseModel):
     incident: bool = False
 
 
-def cluster(folder: Path) -> Cluster | None:
-    """The record in this folder; None if it is missing or damaged."""
+def read_cluster(folder: Path) -> Cluster | None:
+    """Return the cluster's record in this folder, or None if it is missing or damaged."""
     with suppress(LabError):
-        return read_record(folder / CLUSTER, Cluster, fix="")
+        return read_record(folder / CLUSTER_FILE, Cluster, fix="")
     return None
 
 
-def stopped(paths: LabPaths) -> Path:
-    """The mark of disks that no node uses yet."""
+def stopped_mark(paths: LabPaths) -> Path:
+    """Return the file that exists from a start of the lab host until the cluster runs again."""
     return paths.records / "stopped"
 
 
 def boot_mark(paths: LabPaths) -> Path:
-    """The file with `last_boot`."""
+    """Return the file that records when the cluster last booted from its disks."""
     return paths.records / "boot"
 
 
-def last_boot(paths: LabPaths) -> str:
-    """A text that changes whenever a stopped or replaced cluster boots again."""
-    return _text(boot_mark(paths))
+def read_last_boot(paths: LabPaths) -> str:
+    """Return a text that changes whenever a stopped or kept cluster boots again."""
+    return _read_mark(boot_mark(paths))
 
 
-def bookmark(paths: LabPaths, number: int = 0) -> Path:
-    """The owner's place in the course, with the lab's cluster or with a replaced one."""
+def bookmark_file(paths: LabPaths, number: int = 0) -> Path:
+    """Return the file with the student's place in the course. Number 0 is the lab's cluster."""
     return paths.progress / f"bookmark-{number}.json"
 
 
-def drill_note(paths: LabPaths, number: int = 0) -> Path:
-    """What a drill has to take back in the lab's cluster, or in a replaced one."""
+def drill_note_file(paths: LabPaths, number: int = 0) -> Path:
+    """Return the file with what a drill must still undo. Number 0 is the lab's cluster."""
     return paths.progress / f"drill-{number}.json"
 
 
-def untouched(paths: LabPaths) -> Path:
-    """The mark of a lab in which only halab and its own notebooks have worked."""
+def untouched_mark(paths: LabPaths) -> Path:
+    """Return the file that exists while only halab's own notebooks have worked in the lab."""
     return paths.records / "untouched"
 
 
 def grading_lab_mark(paths: LabPaths) -> Path:
-    """The mark of a lab that grades a hand-in, which must not get our solutions."""
+    """Return the file that exists in a grading lab, which must not get our solutions."""
     return paths.records / "confined"
 
 
 def is_grading_lab(paths: LabPaths) -> bool:
-    """Whether this lab grades a hand-in."""
+    """Tell whether this lab grades a hand-in."""
     return grading_lab_mark(paths).exists()
 
 
-def practice(paths: LabPaths) -> Path:
-    """The mark of a cluster that halab built for an incident."""
+def practice_mark(paths: LabPaths) -> Path:
+    """Return the file that exists while the cluster is one that halab built for an incident."""
     return paths.records / "practice"
 
 
-def before_practice(paths: LabPaths) -> int:
+def find_cluster_before_practice(paths: LabPaths) -> int:
     """Return the number of the kept cluster that comes back after the incidents, or 0."""
-    recorded_number = _text(practice(paths))
-    for kept in replaced(paths):
+    recorded_number = _read_mark(practice_mark(paths))
+    for kept in list_kept(paths):
         if str(kept.number) == recorded_number:
             return kept.number
     return 0
 
 
 def maker_mark(paths: LabPaths) -> Path:
-    """The mark of a cluster that is halab's."""
+    """Return the file that names the command which made the cluster, if halab made it."""
     return paths.records / "maker"
 
 
-def maker(paths: LabPaths) -> str:
-    """The command that made the lab's cluster; empty for a student's, and for a damaged mark."""
-    return _text(maker_mark(paths))
+def read_maker(paths: LabPaths) -> str:
+    """Return the id of the command that made the cluster; "" for a student's cluster."""
+    return _read_mark(maker_mark(paths))
 
 
-def _text(mark: Path) -> str:
+def _read_mark(mark: Path) -> str:
+    """Return a mark's text, which is empty if the file is missing or damaged."""
     with suppress(OSError, ValueError):
         return mark.read_text(encoding="ascii")
     return ""
 
 
 def branches_lock(paths: LabPaths) -> Path:
-    """Held by a run in several labs, also while none of its branches runs in this one."""
+    """Return the lock that a run in several labs holds, even while this lab is idle."""
     return paths.records / "branches.lock"
 
 
-def in_a_run(paths: LabPaths) -> bool:
-    """True while a command that changes the cluster is in progress."""
+def is_run_in_progress(paths: LabPaths) -> bool:
+    """Tell whether a command that changes the cluster is in progress."""
     return is_held(paths.run_lock) or is_held(branches_lock(paths))
 
 
 def replaced_folder(paths: LabPaths) -> Path:
-    """The folder of the replaced clusters."""
+    """Return the folder of the kept clusters."""
     return paths.folder / "replaced"
 
 
-def replaced(paths: LabPaths) -> list[Replaced]:
-    """The replaced clusters, the oldest first. One with a damaged record has no description."""
-    found = []
+def list_kept(paths: LabPaths) -> list[Replaced]:
+    """Return the kept clusters, oldest first. A damaged record gives "?" for `by` and `time`."""
+    clusters = []
     for folder in replaced_folder(paths).glob("[0-9]*"):
-        about = None
+        record = None
         with suppress(LabError):
-            about = read_record(folder / ABOUT, Replaced, fix="")
+            record = read_record(folder / ABOUT_FILE, Replaced, fix="")
         if folder.name.isdigit():
-            found.append(about or Replaced(number=int(folder.name), by="?", time="?"))
-    return sorted(found, key=lambda one: one.number)
+            clusters.append(record or Replaced(number=int(folder.name), by="?", time="?"))
+    return sorted(clusters, key=lambda kept: kept.number)
 
 
-def oldest(clusters: list[Replaced], *, keep: int, spare: int = 0) -> list[Replaced]:
-    """Those that must go so that only `keep` stay. The one with the number `spare` is none."""
-    others = [one for one in clusters if one.number != spare]
+def select_surplus(clusters: list[Replaced], *, keep: int, spare: int = 0) -> list[Replaced]:
+    """Return the oldest clusters that must go so that `keep` remain, but never number `spare`."""
+    others = [kept for kept in clusters if kept.number != spare]
     return others[: max(len(clusters) - keep, 0)]
 
 
-def given_up(paths: LabPaths, number: int) -> Path:
-    """The mark of a student's replaced cluster that may go when the lab needs its place."""
+def given_up_mark(paths: LabPaths, number: int) -> Path:
+    """Return the file that exists once the student has agreed that this kept cluster may go."""
     return replaced_folder(paths) / str(number) / "given-up"
 
 
-def pushed_out(paths: LabPaths, by: str = "", spare: int = 0) -> list[Replaced]:
-    """The clusters that a student must still give up before `by` can set the present one aside."""
-    if maker(paths) or untouched(paths).exists() or is_grading_lab(paths):
+def list_needing_consent(paths: LabPaths, by: str = "", spare: int = 0) -> list[Replaced]:
+    """Return the student's kept clusters that must go before the present one can be set aside.
+
+    Those that the student has given up already are left out. `by` is the command that replaces the
+    present cluster, and the cluster with the number `spare` stays in any case.
+    """
+    if read_maker(paths) or untouched_mark(paths).exists() or is_grading_lab(paths):
         return []
-    if by == INCIDENT and not practice(paths).exists():  # it only waits, and comes back
+    if by == INCIDENT and not practice_mark(paths).exists():  # the cluster comes back afterwards
         return []
-    waiting = before_practice(paths)
-    own = [one for one in replaced(paths) if not one.maker and one.number != waiting]
-    going = oldest(own, keep=MOST - 1, spare=spare)
-    return [one for one in going if not given_up(paths, one.number).exists()]
+    returning_number = find_cluster_before_practice(paths)
+    student_clusters = [
+        kept for kept in list_kept(paths) if not kept.maker and kept.number != returning_number
+    ]
+    surplus = select_surplus(student_clusters, keep=MAX_KEPT - 1, spare=spare)
+    return [kept for kept in surplus if not given_up_mark(paths, kept.number).exists()]
 
 
-def copying(paths: LabPaths) -> Path:
-    """The mark of disks that are only copies, perhaps incomplete, and that no node has had."""
+def copying_mark(paths: LabPaths) -> Path:
+    """Return the file that exists while the disks are unused, perhaps incomplete, copies."""
     return paths.records / "copying"
 
 
 def has_disks(paths: LabPaths) -> bool:
-    """True if there is a disk of a node. The student's side sees none."""
-    return any(paths.nodes.glob("*")) and not copying(paths).exists()
+    """Tell whether any node has a disk. The student's side cannot see the disks."""
+    return any(paths.nodes.glob("*")) and not copying_mark(paths).exists()
 
 
-def resumable(paths: LabPaths) -> bool:
-    """True if a new lab in this folder would destroy something."""
-    if has_disks(paths) or replaced(paths):
+def is_resumable(paths: LabPaths) -> bool:
+    """Tell whether the folder has a cluster that a new lab would destroy."""
+    if has_disks(paths) or list_kept(paths):
         return True
-    record = cluster(paths.records)
+    record = read_cluster(paths.records)
     return record is not None and record.bridge
 
 
 def has_work(paths: LabPaths) -> bool:
-    """True if the lab may hold something that our notebooks cannot make again."""
-    return not untouched(paths).exists() and (has_disks(paths) or bool(replaced(paths)))
+    """Tell whether the lab may hold something that our notebooks cannot make again."""
+    return not untouched_mark(paths).exists() and (has_disks(paths) or bool(list_kept(paths)))
 
 
-def size(folder: Path) -> int:
-    """The bytes of disk that a folder takes. What is mounted below it does not count."""
+def measure_size(folder: Path) -> int:
+    """Return the bytes of disk space that a folder takes, without the mounts below it."""
     command = ("du", "--summarize", "--one-file-system", "--block-size=1", str(folder))
     # du(1) fails for files that vanish while it counts, and prints the sum anyway.
     return int(run_here(*command, timeout=60).stdout.partition("\t")[0] or 0)

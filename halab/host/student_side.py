@@ -16,18 +16,22 @@ HOME = "/run/home"
 USER, MOUNTS, IPC = 10, 11, 12
 
 
-def here() -> bool:
-    """True in a process of the student's side."""
+def is_here() -> bool:
+    """Tell whether this process runs on the student's side."""
     mapping = Path("/proc/self/uid_map").read_text().split()
     return mapping[1:2] == [str(STUDENTS.outside)]
 
 
-def entrance(supervisor: int, *options: str) -> list[str]:
-    """The beginning of a command that runs on the side, which the process `supervisor` prepared.
+def build_entry_prefix(supervisor: int, *options: str) -> list[str]:
+    """Return the prefix that runs a command on the student's side of this supervisor's lab.
 
     `options` are those of nsenter(1) for the namespaces that both sides share.
     """
-    kept = f"/proc/{supervisor}/fd"
-    own = [f"--mount={kept}/{MOUNTS}", f"--ipc={kept}/{IPC}", f"--user={kept}/{USER}"]
+    descriptors = f"/proc/{supervisor}/fd"
+    own_namespaces = [
+        f"--mount={descriptors}/{MOUNTS}",
+        f"--ipc={descriptors}/{IPC}",
+        f"--user={descriptors}/{USER}",
+    ]
     restricted = Path(__file__).with_name("restricted.py")
-    return [sys.executable, "-I", "-S", str(restricted), "nsenter", *options, *own, "--"]
+    return [sys.executable, "-I", "-S", str(restricted), "nsenter", *options, *own_namespaces, "--"]

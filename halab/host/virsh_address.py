@@ -6,12 +6,12 @@ from urllib.parse import quote
 from halab.core.settings import Settings
 
 
-def socket(settings: Settings) -> Path:
-    """The socket on which the broker speaks libvirt's protocol."""
+def get_socket_path(settings: Settings) -> Path:
+    """Return the path of the socket on which the broker speaks libvirt's protocol."""
     return settings.folder / "virsh.sock"
 
 
-def uri(settings: Settings) -> str:
-    """The URI of that socket; empty if the lab has no libvirt."""
-    path = socket(settings)
+def get_uri(settings: Settings) -> str:
+    """Return the libvirt URI of the broker's socket, or "" if the lab has no libvirt."""
+    path = get_socket_path(settings)
     return settings.capabilities.libvirt_uri_through(quote(str(path))) if path.exists() else ""

@@ -15,7 +15,7 @@ IDENTITY = {
 }
 
 
-def identity_files(host: Host, node: Identity) -> dict[str, str]:
+def render_identity_files(host: Host, node: Identity) -> dict[str, str]:
     """Return the files that make a machine this node: path -> text."""
     settings = host.settings
     values = {
@@ -29,7 +29,7 @@ def identity_files(host: Host, node: Identity) -> dict[str, str]:
     return {path: render(f"{name}.j2", **values) for name, path in IDENTITY.items()}
 
 
-def disk_files(
+def render_disk_files(
     host: Host, node: Identity, host_key: str, user_key: str, *, configured: bool
 ) -> dict[str, tuple[str, int]]:
     """Return all files of a new disk: path -> text, mode.
@@ -41,9 +41,9 @@ def disk_files(
         "/etc/apt/sources.list": (source, 0o644),
         "/etc/ssh/ssh_host_ed25519_key": (host_key, 0o600),
         "/root/.ssh/authorized_keys": (user_key + "\n", 0o600),
-        shell_profile.PATH: (shell_profile.text(host.settings), 0o644),
+        shell_profile.PATH: (shell_profile.render(host.settings), 0o644),
     }
     if configured:
-        for path, text in identity_files(host, node).items():
+        for path, text in render_identity_files(host, node).items():
             files[path] = (text, 0o644)
     return files

@@ -9,12 +9,12 @@ from halab.core.template import render
 FOLDER = "/run/halab/fence"
 KEY = f"{FOLDER}/fence_xvm.key"
 SOCKET = f"{FOLDER}/libvirt-sock"
-#: A machine of libvirt that is no node, to try what is refused. It never runs.
+#: A libvirt domain that is not a node. Checks use it to test that the device refuses to start it.
 STRANGER = "stranger"
 
 
-def fence_virt_conf(settings: Settings) -> str:
-    """The text of its fence_virt.conf(5)."""
+def render_fence_virt_conf(settings: Settings) -> str:
+    """Return the text of the fence daemon's fence_virt.conf(5)."""
     return render(
         "fence_virt.conf.j2",
         nodes=settings.identities,

@@ -9,13 +9,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from halab.host.broker import Client
-from halab.lab.fence_config import fence_virt_conf
+from halab.lab.fence_config import render_fence_virt_conf
 lazy from halab.lab.lab import Lab
 
 
 class FenceDevice:
-    """The device of one lab. `start` and `stop` may be repeated; `with device.unreachable(): …`
-    does both."""
+    """The fence device of one lab. `start` and `stop` are safe to repeat."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
@@ -27,7 +26,7 @@ class FenceDevice:
     @property
     def config(self) -> str:
         """The text of its fence_virt.conf(5)."""
-        return fence_virt_conf(self.lab.settings)
+        return render_fence_virt_conf(self.lab.settings)
 
     @property
     def running(self) -> bool:
@@ -58,7 +57,7 @@ class FenceDevice:
             self.start()
 
     def define_stranger(self) -> None:
-        """Define the machine `stranger`, which is no node, to try what the device refuses."""
+        """Define a domain that is not a node, to test that the device refuses to start it."""
         self._broker.ask("define_stranger")
 
     def remove_stranger(self) -> None:
@@ -66,7 +65,7 @@ class FenceDevice:
         self._broker.ask("remove_stranger")
 
     def powers(self) -> dict[str, bool]:
-        """Try what the daemon's user may do with its libvirt socket: action -> allowed.
+        """Test what the daemon's user may do in libvirt, and return action -> allowed.
 
         The machine `stranger` must be defined. Raises LabError when the daemon does not run."""
         return self._broker.ask("fence_powers", dict[str, bool])

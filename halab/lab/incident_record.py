@@ -18,7 +18,7 @@ from halab.core.settings import Settings
 from halab.host import saved_clusters
 from halab.lab.incident_results import Criterion, Debriefing
 
-#: So many changes of the page stay: a service may flap for weeks.
+#: The limit for the entries in `Attempt.served`, because a service may flap for weeks.
 MOST_CHANGES = 500
 
 
@@ -63,50 +63,50 @@ class Attempt(BaseModel):
     no_verdict: str = ""
 
 
-def attempts(paths: LabPaths) -> list[Attempt]:
-    """The newest attempt comes last. Raises LabError for a damaged record."""
+def read_attempts(paths: LabPaths) -> list[Attempt]:
+    """Return all attempts, the newest last. Raises LabError for a damaged record."""
     path = paths.records / "incidents.json"
     return read_record(path, list[Attempt], fix=f"as root, remove {path}") or []
 
 
-def current(paths: LabPaths) -> Attempt | None:
-    """The attempt that is open."""
-    return next((one for one in attempts(paths) if one.state == "open"), None)
+def find_open_attempt(paths: LabPaths) -> Attempt | None:
+    """Return the attempt that is open, or None."""
+    return next((attempt for attempt in read_attempts(paths) if attempt.state == "open"), None)
 
 
-def at_work(paths: LabPaths) -> Path:
-    """The lock of a start or a check. An interrupted check holds it until it has cleaned up."""
+def work_lock(paths: LabPaths) -> Path:
+    """Return the lock file of a start or a check, which holds it until it has cleaned up."""
     return paths.records / "incident-work.lock"
 
 
 @contextmanager
-def changing(paths: LabPaths) -> Iterator[list[Attempt]]:
-    """Give the attempts, and write them after the block. Needs root."""
+def edit_attempts(paths: LabPaths) -> Iterator[list[Attempt]]:
+    """Yield the list of attempts for editing, and save it after the block. Needs root."""
     with lock_or_wait(paths.records / "incidents.lock", lambda: None):
-        found = attempts(paths)
-        yield found
-        write_record(paths.records / "incidents.json", found)
+        all_attempts = read_attempts(paths)
+        yield all_attempts
+        write_record(paths.records / "incidents.json", all_attempts)
 
 
 def abandon(paths: LabPaths) -> None:
     """End the open attempt, because other disks take the place of the broken cluster."""
     with suppress(HalabError):  # a damaged record must not keep a student from a reset
-        if current(paths):
-            with changing(paths) as found:
-                found[-1].state = "abandoned"
+        if find_open_attempt(paths):
+            with edit_attempts(paths) as all_attempts:
+                all_attempts[-1].state = "abandoned"
 
 
 def watch(settings: Settings, ended: threading.Event) -> None:
     """While an incident is open, request the page every second, and record each change."""
     while not ended.wait(1):
         with suppress(HalabError, OSError):
-            attempt = current(settings.paths)
+            attempt = find_open_attempt(settings.paths)
             if not attempt or not attempt.watched or attempt.checking:
                 continue
-            if saved_clusters.stopped(settings.paths).exists():
+            if saved_clusters.stopped_mark(settings.paths).exists():
                 continue
             node = ask(f"http://{settings.virtual_ip}/", 2)
             if not attempt.served or attempt.served[-1][1] != node:
-                with changing(settings.paths) as found:
-                    del found[-1].served[MOST_CHANGES:]
-                    found[-1].served.append((time.time(), node))
+                with edit_attempts(settings.paths) as all_attempts:
+                    del all_attempts[-1].served[MOST_CHANGES:]
+                    all_attempts[-1].served.append((time.time(), node))

@@ -30,23 +30,25 @@ from halab.lab.engines.ssh import ExistingMachines, ReadOnlyNetwork
 from halab.lab.node import Node
 
 
-def _silent(text: str) -> None:
-    """Tell nobody what is done."""
+def _discard(text: str) -> None:
+    """Discard a progress message."""
 
 
 class Lab:
-    """N nodes on one bridge."""
+    """A cluster with everything that runs it: its nodes, its network and its lab host."""
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
         self.host = Host(settings)
         self.nodes = tuple(Node(self, identity) for identity in settings.identities)
-        owned = settings.capabilities.owns_network
-        self.network: LabNetwork = Network(self.host) if owned else ReadOnlyNetwork(self.host)
+        owns_network = settings.capabilities.owns_network
+        self.network: LabNetwork = (
+            Network(self.host) if owns_network else ReadOnlyNetwork(self.host)
+        )
 
     def __repr__(self) -> str:
-        s = self.settings
-        return f"<lab {s.name}: {s.nodes} nodes, engine {s.engine}, {s.release}>"
+        settings = self.settings
+        return f"<lab {settings.name}: {settings.nodes} nodes, engine {settings.engine}, {settings.release}>"
 
     def __iter__(self) -> Iterator[Node]:
         return iter(self.nodes)
@@ -57,8 +59,8 @@ class Lab:
     @cached_property
     def engine(self) -> Engine:
         """What the nodes are. Those that the lab made are reached through its broker."""
-        made = self.settings.capabilities.makes_nodes
-        return Brokered(self.host) if made else ExistingMachines(self.host)
+        makes_nodes = self.settings.capabilities.makes_nodes
+        return Brokered(self.host) if makes_nodes else ExistingMachines(self.host)
 
     @property
     def hypervisor(self) -> Hypervisor:
@@ -95,32 +97,36 @@ class Lab:
 
     # -- nodes and network ----------------------------------------------------------------------
 
-    def up(self, line: Callable[[str], None] = _silent) -> None:
+    def up(self, line: Callable[[str], None] = _discard) -> None:
         """Bring the lab to the end of chapter 01: all nodes run and answer SSH.
 
         What exists is kept: a defined node has a whole disk and is only started. `line` gets each
         step. Raises DeadlinePassed, LabError."""
         network_guard.require_lab_host(self.settings)
         if self.settings.capabilities.makes_nodes:
-            if saved_clusters.stopped(self.settings.paths).exists():  # or it would make new disks
+            if saved_clusters.stopped_mark(
+                self.settings.paths
+            ).exists():  # or it would make new disks
                 Client(self.settings.paths.broker).ask("resume_cluster", dict)
             line("setting up the network")
             self.network.up()
             self.keys.user  # noqa: B018  (made here once, before the threads)
         self.keys.known_hosts(self.settings.identities)
-        self.each(lambda node: self._up(node, line))
+        self.each(lambda node: self._bring_up(node, line))
         if self.settings.capabilities.makes_nodes:
             mutual_ssh.allow(self)
 
-    def _up(self, node: Node, line: Callable[[str], None]) -> None:
+    def _bring_up(self, node: Node, line: Callable[[str], None]) -> None:
+        """Bring one node up, and wait until it answers SSH."""
         if self.settings.capabilities.makes_nodes:
-            self._make(node)
+            self._make_or_resume(node)
         node.start()
         self.network.plug(node.name)
         node.wait_for_ssh()
         line(f"{node.name} answers")
 
-    def _make(self, node: Node) -> None:
+    def _make_or_resume(self, node: Node) -> None:
+        """Make a node that does not exist yet, or resume one that is paused."""
         state = node.state
         if state == NodeState.ABSENT:
             node.make_disk(configured=True)
@@ -128,7 +134,7 @@ class Lab:
         elif state == NodeState.PAUSED:
             node.resume()
 
-    def down(self, line: Callable[[str], None] = _silent) -> None:
+    def down(self, line: Callable[[str], None] = _discard) -> None:
         """Remove the nodes, their disks and their network; the lab host stays.
 
         Safe when there is nothing. `line` gets each step. Raises UsageError where the lab did not
@@ -163,21 +169,23 @@ class Lab:
     def sight(self, node: Node, address: object = None) -> Sight:
         """Tell whether a node holds an address (default: the virtual IP), observed from outside."""
         try:
-            seen = node.seen_addresses
+            addresses = node.seen_addresses
         except HalabError:
-            seen = None
-        if seen is None:
+            addresses = None
+        if addresses is None:
             return Sight.UNKNOWN
-        return Sight.HELD if str(address or self.virtual_ip) in seen else Sight.NOT_HELD
+        return Sight.HELD if str(address or self.virtual_ip) in addresses else Sight.NOT_HELD
 
     def further_addresses(self, node: Node) -> tuple[str, ...]:
-        """A node's addresses besides its own and the virtual IP, observed from outside."""
+        """Return a node's addresses besides its own and the virtual IP, seen from outside."""
         try:
-            seen = node.seen_addresses or {}
+            addresses = node.seen_addresses or {}
         except HalabError:
             return ()
         usual = (str(node.address), str(self.virtual_ip))
-        return tuple(sorted(one for one in seen if one not in usual and not one.startswith("127.")))
+        return tuple(
+            sorted(ip for ip in addresses if ip not in usual and not ip.startswith("127."))
+        )
 
     def holder(self, address: object = None) -> str | None:
         """Return the name of the one node that holds an address (default: the virtual IP).
@@ -186,8 +194,8 @@ class Lab:
         sights = self.holders(address)
         if Sight.UNKNOWN in sights.values():
             return None
-        held = [name for name, sight in sights.items() if sight is Sight.HELD]
-        return held[0] if len(held) == 1 else None
+        names = [name for name, sight in sights.items() if sight is Sight.HELD]
+        return names[0] if len(names) == 1 else None
 
     def where(self, resource: str) -> str | None:
         """Return the name of the one node where pacemaker says that a resource runs.
@@ -208,14 +216,14 @@ class Lab:
         address, interface = address or self.virtual_ip, self.network.interface
         if not self.settings.capabilities.owns_network:
             return arp.find_answering_macs(self.host.run, interface, address)
-        show = self.host.run("ip -json neigh show to %s dev %s", address, interface).stdout
-        known = json.loads(show or "[]")
+        output = self.host.run("ip -json neigh show to %s dev %s", address, interface).stdout
+        neighbours = json.loads(output or "[]")
         try:
             return arp.find_answering_macs(self.host.run, interface, address)
         finally:
-            for entry in known:
-                permanent = "PERMANENT" in entry["state"]  # no answer changes such an entry
-                if "lladdr" in entry and not permanent:
+            for entry in neighbours:
+                is_permanent = "PERMANENT" in entry["state"]  # no answer changes such an entry
+                if "lladdr" in entry and not is_permanent:
                     put_back = "ip neigh replace %s lladdr %s dev %s nud stale"
                     self.host.run(put_back, address, entry["lladdr"], interface)
 
@@ -233,11 +241,11 @@ class Lab:
             "instance": record and record.instance,
             "start": record and record.start,
             "image_digest": record and record.image_digest,
-            "nodes": [_node_status(node) for node in self.nodes] if record else [],
+            "nodes": [_describe_node(node) for node in self.nodes] if record else [],
         }
 
 
-def _node_status(node: Node) -> dict:
+def _describe_node(node: Node) -> dict:
     state = node.state
     return {
         "name": node.name,
@@ -247,7 +255,9 @@ def _node_status(node: Node) -> dict:
     }
 
 
-def current(name: str | None = None, *, engine: str | None = None, nodes: int | None = None) -> Lab:
+def get_current_lab(
+    name: str | None = None, *, engine: str | None = None, nodes: int | None = None
+) -> Lab:
     """Return the lab that this process is in, with the settings it was started with.
 
     Outside a lab host it is the configured lab. Arguments that are given must agree with it. Raises
@@ -259,21 +269,23 @@ def current(name: str | None = None, *, engine: str | None = None, nodes: int | 
         settings = host.record.load_settings()
     elif name is not None:
         raise network_guard.make_outside_error()
-    elif _in_kernel():  # before a cell changes the lab, and then finds that it cannot reach it
+    elif _is_in_kernel():  # before a cell changes the lab, and then finds that it cannot reach it
         network_guard.require_lab_host(settings)
     for key, wanted in {"name": name, "engine": engine, "nodes": nodes}.items():
-        has = getattr(settings, key)
-        if wanted is not None and wanted != has:
-            other = {"NAME": f"{key}-{wanted}", key.upper(): wanted}
-            variables = " ".join(f"HALAB_{one}={value}" for one, value in other.items())
+        actual = getattr(settings, key)
+        if wanted is not None and wanted != actual:
+            overrides = {"NAME": f"{key}-{wanted}", key.upper(): wanted}
+            variables = " ".join(
+                f"HALAB_{variable}={value}" for variable, value in overrides.items()
+            )
             raise UsageError(
-                f"the lab has {key}={has}, but the notebook asks for {key}={wanted}",
+                f"the lab has {key}={actual}, but the notebook asks for {key}={wanted}",
                 fix=f"change the parameter in the notebook, or open it with {variables} halab lab",
             )
     return Lab(settings)
 
 
-def _in_kernel() -> bool:
-    """True if this process runs the cells of a notebook."""
+def _is_in_kernel() -> bool:
+    """Tell whether this process runs the cells of a notebook."""
     module = sys.modules.get("ipykernel.kernelapp")
     return module is not None and module.IPKernelApp.initialized()

@@ -10,7 +10,8 @@ import shlex
 
 from halab.core.shell import Shell
 
-PORT, BEHIND = 2224, 2225
+#: pcsd's usual port, at which systemd listens, and the one to which we move pcsd itself.
+PORT, INTERNAL_PORT = 2224, 2225
 #: The tokens and the certificate of pcsd. It is empty until somebody uses pcsd.
 STATE = "/var/lib/pcsd"
 PROXY = "/etc/systemd/system/pcsd-on-demand"
@@ -27,10 +28,10 @@ Description=Forward connections to pcsd
 Requires=pcsd.service
 After=pcsd.service
 [Service]
-ExecStart=/usr/lib/systemd/systemd-socket-proxyd 127.0.0.1:{BEHIND}
+ExecStart=/usr/lib/systemd/systemd-socket-proxyd 127.0.0.1:{INTERNAL_PORT}
 """,
     "/etc/systemd/system/pcsd.service.d/on-demand.conf": f"""[Service]
-Environment=PCSD_BIND_ADDR=127.0.0.1 PCSD_PORT={BEHIND} PCSD_WORKER_COUNT=2
+Environment=PCSD_BIND_ADDR=127.0.0.1 PCSD_PORT={INTERNAL_PORT} PCSD_WORKER_COUNT=2
 """,
 }
 ALLOW = f"""set -e
@@ -49,19 +50,24 @@ systemctl daemon-reload"""
 
 
 def allow(node: Shell, addresses: dict[str, str], secret: str) -> None:
-    """Log pcs in to these nodes, which need the same secret. A user's own set-up stays."""
+    """Let pcs on `node` reach these nodes (name -> address), unless a user has set pcsd up."""
     token = hashlib.sha256(f"pcsd {secret}".encode()).hexdigest()
     users = [{"token": token, "username": "hacluster", "creation_date": ""}]
     hosts = {
         name: {"token": token, "dest_list": [{"addr": address, "port": PORT}]}
         for name, address in addresses.items()
     }
-    known = {"format_version": 1, "data_version": 1, "known_hosts": hosts}
+    known_hosts = {"format_version": 1, "data_version": 1, "known_hosts": hosts}
     tokens = {
         f"{STATE}/pcs_users.conf": json.dumps(users),
-        f"{STATE}/known-hosts": json.dumps(known),
+        f"{STATE}/known-hosts": json.dumps(known_hosts),
     }
-    node.run("sh", input=ALLOW.format(units=_write(UNITS), tokens=_write(tokens)).encode())
+    node.run(
+        "sh",
+        input=ALLOW.format(
+            units=_build_write_commands(UNITS), tokens=_build_write_commands(tokens)
+        ).encode(),
+    )
 
 
 def withdraw(node: Shell) -> None:
@@ -69,5 +75,6 @@ def withdraw(node: Shell) -> None:
     node.check_output("sh", input=WITHDRAW.encode())
 
 
-def _write(files: dict[str, str]) -> str:
+def _build_write_commands(files: dict[str, str]) -> str:
+    """Return shell commands that write these files, given as path -> text."""
     return "\n".join(f"printf %s {shlex.quote(text)} > {path}" for path, text in files.items())

@@ -49,23 +49,23 @@ class Peers(Protocol):
 
 def allow(lab: Peers) -> None:
     """Let ssh and pcs on each node reach all nodes. Safe to repeat; raises Unreachable."""
-    keys = lab.each(_public_key)
-    authorized, known, hosts = "", "", ""
+    keys = lab.each(_read_public_key)
+    authorized_keys, known_hosts, client_config = "", "", ""
     for node in lab:
         if key := keys[node.name]:
-            authorized += f"{key} halab\n"
-            known += f"{node.address} {key}\n"
-            hosts += HOST.format(name=node.name, address=node.address)
-    lab.each(lambda node: node.run(WRITE, authorized, known, hosts))
+            authorized_keys += f"{key} halab\n"
+            known_hosts += f"{node.address} {key}\n"
+            client_config += HOST.format(name=node.name, address=node.address)
+    lab.each(lambda node: node.run(WRITE, authorized_keys, known_hosts, client_config))
     if lab.settings.capabilities.makes_nodes:  # on a user's own machines, we open no port
         secret = lab.keys.host(lab.settings.identities[0])
         addresses = {node.name: str(node.address) for node in lab}
         lab.each(lambda node: mutual_pcs.allow(node, addresses, secret))
-        # A login finds no variables on an older lab's disks.
-        path, text = shell_profile.PATH, shell_profile.text(lab.settings)
+        # Disks from an older release lack the file with the course's variables.
+        path, text = shell_profile.PATH, shell_profile.render(lab.settings)
         lab.each(lambda node: node.run("test -e %s || printf %%s %s > %s", path, text, path))
 
 
-def _public_key(node: Shell) -> str:
-    """Type and key, without a comment; empty if the node has no such host key."""
+def _read_public_key(node: Shell) -> str:
+    """Return the type and key of the node's public host key, or "" if it has none."""
     return " ".join(node.run("ssh-keygen -y -f %s", KEY).stdout.split()[:2])

@@ -22,7 +22,7 @@ from halab.core.errors import DeadlinePassed, HalabError, HostKeyRefused, LabErr
 from halab.core.fact_cache import FACT_CACHE
 from halab.core.settings import Identity
 from halab.core.timeouts import eventually, seconds, stays
-from halab.lab.disk_files import identity_files
+from halab.lab.disk_files import render_identity_files
 lazy from halab.access.ssh import Ssh
 lazy from halab.lab.lab import Lab
 
@@ -51,8 +51,8 @@ class Node:
         if self._ssh is None:
             network_guard.require_lab_host(self.lab.settings)
             keys = self.lab.keys
-            known = keys.known_hosts(self.lab.settings.identities)
-            self._ssh = Ssh(self.identity, keys.private_key(self.identity), known)
+            known_hosts = keys.known_hosts(self.lab.settings.identities)
+            self._ssh = Ssh(self.identity, keys.private_key(self.identity), known_hosts)
         return self._ssh
 
     def run(
@@ -99,10 +99,10 @@ class Node:
         """Open a root shell on the console: `with node.console() as shell: shell.run("hostname")`.
 
         Raises UsageError where there is no hypervisor."""
-        return Console(self.name, self.lab.engine.console(self.identity), self._diagnosis)
+        return Console(self.name, self.lab.engine.console(self.identity), self._diagnose)
 
-    def _diagnosis(self) -> str:
-        """Lines for the end of an error, on what the node is doing instead of answering."""
+    def _diagnose(self) -> str:
+        """Return lines for the end of an error, on what the node does instead of answering."""
         try:
             lines = self.lab.engine.diagnose(self.identity).splitlines()
         except HalabError:  # it must not hide the error that it explains
@@ -125,34 +125,34 @@ class Node:
         Raises DeadlinePassed with what is seen from outside. It does so early when the node has
         booted without its address."""
 
-        def misplaced() -> bool:
+        def has_booted_without_address() -> bool:
             # systemd starts sshd after the network (systemd.special(7), network.target).
-            return not self.placed and self.lab.engine.runs(self.identity, "sshd") is True
+            return not self.has_address and self.lab.engine.runs(self.identity, "sshd") is True
 
         try:
             eventually(
-                lambda: self.placed and self.answers,
+                lambda: self.has_address and self.answers,
                 within="boot",
                 every=0.05,
                 what=f"{self.name} answers SSH",
-                give_up=lambda _: stays(misplaced, every=1),
+                give_up=lambda _: stays(has_booted_without_address, every=1),
             )
-        except DeadlinePassed as passed:
+        except DeadlinePassed as error:
             addresses = ", ".join(sorted(self.seen_addresses or ())) or "unknown"
-            seen = f"{self.state}, addresses {addresses}"
-            if not self.lab.engine.runs(self.identity, "sshd"):  # or it has booted
-                seen += self._diagnosis()
+            observation = f"{self.state}, addresses {addresses}"
+            if not self.lab.engine.runs(self.identity, "sshd"):  # the boot itself is stuck
+                observation += self._diagnose()
             fix = "halab status" if self.identity.machine else f"halab console {self.name}"
-            raise DeadlinePassed(passed.expected, seen, fix) from None
+            raise DeadlinePassed(error.expected, observation, fix) from None
 
     @property
-    def placed(self) -> bool:
+    def has_address(self) -> bool:
         """True when the node has its address, or that is unknown.
 
-        A client that asks for SSH earlier waits for ARP's next question, a second later
+        We wait for this before we try SSH. An earlier attempt would lose a second until ARP retries
         (RETRANS_TIMER of RFC 4861, 10; Linux takes it for ARP too: arp(7), retrans_time)."""
-        seen = self.seen_addresses
-        return seen is None or str(self.address) in seen
+        addresses = self.seen_addresses
+        return addresses is None or str(self.address) in addresses
 
     # -- what it is -----------------------------------------------------------------------------
 
@@ -185,7 +185,7 @@ class Node:
     @property
     def identity_files(self) -> dict[str, str]:
         """The files that make it this node: path -> text."""
-        return identity_files(self.lab.host, self.identity)
+        return render_identity_files(self.lab.host, self.identity)
 
     @property
     def seen_addresses(self) -> dict[str, Place] | None:
@@ -199,9 +199,9 @@ class Node:
 
         It is observed from outside, or asked over SSH where the engine cannot tell. Raises LabError
         when that is unknown too."""
-        seen = self.lab.engine.runs(self.identity, program)
-        if seen is not None:
-            return seen
+        is_running = self.lab.engine.runs(self.identity, program)
+        if is_running is not None:
+            return is_running
         status = self.run("pgrep --exact %s", program).status
         if status not in (0, 1):  # pgrep(1)
             raise LabError(

@@ -24,7 +24,7 @@ SIGHTS = {True: Sight.HELD, False: Sight.NOT_HELD, None: Sight.UNKNOWN}
 
 @dataclass(frozen=True)
 class Observation:
-    """One observation of all nodes: its time, s, and node name -> Sight."""
+    """One poll of all nodes: its time in seconds, and node name -> Sight."""
 
     at: float
     seen: dict[str, Sight]
@@ -45,7 +45,7 @@ class Observation:
 
 @dataclass(frozen=True)
 class Double:
-    """A time in which several nodes held the address, s, and the names of these nodes.
+    """A period in which several nodes held the address: its times in seconds, and the nodes.
 
     It begins at the first observation of two holders. It ends at the next one with fewer, or at the
     last."""
@@ -67,32 +67,33 @@ def parse_observation(line: str, zero: float) -> Observation:
     """
     try:
         printed = json.loads(line)
-        seen = {name: SIGHTS[held] for name, held in printed["seen"].items()}
-        return Observation(printed["at"] - zero, seen)
+        sights = {name: SIGHTS[held] for name, held in printed["seen"].items()}
+        return Observation(printed["at"] - zero, sights)
     except LookupError, TypeError, AttributeError, ValueError, OverflowError, RecursionError:
         problem = f"an observer printed an unexpected line: {line[:80]!r}"
         raise LabError(problem, fix="halab status") from None
 
 
-def doubles(observations: Iterable[Observation]) -> list[Double]:
-    """Return every time in which two or more nodes held the address."""
-    found: list[Double] = []
+def find_doubles(observations: Iterable[Observation]) -> list[Double]:
+    """Return every period in which two or more nodes held the address."""
+    periods: list[Double] = []
     observations = list(observations)
-    for one, following in pairwise([*observations, *observations[-1:]]):
-        if len(one.holders) < 2:
+    # The last observation is paired with itself, so that a period can end there.
+    for observation, following in pairwise([*observations, *observations[-1:]]):
+        if len(observation.holders) < 2:
             continue
-        start = one.at
-        nodes = set(one.holders)
-        if found and found[-1].end == one.at:  # the last double goes on
-            last = found.pop()
+        start = observation.at
+        nodes = set(observation.holders)
+        if periods and periods[-1].end == observation.at:  # the last double goes on
+            last = periods.pop()
             start = last.start
             nodes |= set(last.nodes)
-        found.append(Double(start, following.at, tuple(sorted(nodes))))
-    return found
+        periods.append(Double(start, following.at, tuple(sorted(nodes))))
+    return periods
 
 
-def pause(observations: Iterable[Observation]) -> float:
-    """Return the longest time between two observations, s: a shorter double can go unseen.
+def find_longest_pause(observations: Iterable[Observation]) -> float:
+    """Return the longest gap between two observations, in which a double could go unseen.
 
     It is 0 with fewer than two observations."""
     return max((later.at - earlier.at for earlier, later in pairwise(observations)), default=0.0)
@@ -119,21 +120,24 @@ class Observer:
         self._zero = time.monotonic() if zero is None else zero
         observing = self.lab.engine.observe(self.address, self.every)
         self._link = self._stack.enter_context(observing)
-        self._first = threading.Event()
+        self._has_observed = threading.Event()
         self._thread = threading.Thread(target=self._read, daemon=True)
         self._thread.start()
-        if not self._first.wait(seconds("fact")):
+        if not self._has_observed.wait(seconds("fact")):
             self.stop()
         return self
 
     def stop(self) -> None:
-        """End. Raises LabError when the observer ended before: a gap in the observations proves
-        nothing."""
+        """Stop observing.
+
+        Raises LabError if the observer had ended before, because its observations are then
+        incomplete.
+        """
         with self._stack:
-            complete = self._thread.is_alive() and self._first.is_set()
+            is_complete = self._thread.is_alive() and self._has_observed.is_set()
             self._link.shutdown(socket.SHUT_WR)  # the observer's stdin ends
             self._thread.join(seconds("fact"))
-        if not complete:
+        if not is_complete:
             raise LabError(
                 f"the observer of {self.address} ended early, "
                 f"after {len(self.observations)} observations",
@@ -144,4 +148,4 @@ class Observer:
         with self._link.makefile("r") as lines:
             for line in lines:
                 self.observations.append(parse_observation(line, self._zero))
-                self._first.set()
+                self._has_observed.set()

@@ -19,7 +19,7 @@ lazy from halab.lab.node import Node
 
 
 @dataclass(frozen=True)
-class Registered:
+class RegisteredPrediction:
     """A prediction, and what the broker saw.
 
     Attributes:
@@ -43,10 +43,10 @@ class Registered:
         return self.seconds - self.detection
 
 
-def registered(settings: Settings) -> list[Registered]:
+def read_predictions(settings: Settings) -> list[RegisteredPrediction]:
     """Return the predictions of this lab, in their order. Raises LabError for a damaged record."""
     path = settings.paths.predictions
-    return read_record(path, list[Registered], fix="halab down, then halab up") or []
+    return read_record(path, list[RegisteredPrediction], fix="halab down, then halab up") or []
 
 
 def register(lab: Lab, seconds: float | None, questions: tuple[str, ...] = ()) -> None:
@@ -54,20 +54,20 @@ def register(lab: Lab, seconds: float | None, questions: tuple[str, ...] = ()) -
     detection = None
     if seconds is not None:
         with suppress(StudentError):
-            detection = sum(timeouts_in_force(lab))
-    added = Registered(seconds, detection, questions=questions)
-    write_record(lab.settings.paths.predictions, [*registered(lab.settings), added])
+            detection = sum(read_effective_timeouts(lab))
+    added = RegisteredPrediction(seconds, detection, questions=questions)
+    write_record(lab.settings.paths.predictions, [*read_predictions(lab.settings), added])
 
 
-def power_was_cut(settings: Settings) -> None:
+def record_power_cut(settings: Settings) -> None:
     """Add to the newest prediction that the power of a node is cut now. Raises LabError."""
-    rows = registered(settings)
+    rows = read_predictions(settings)
     if rows and rows[-1].power_cut is None:
         rows[-1] = replace(rows[-1], power_cut=time.time())
         write_record(settings.paths.predictions, rows)
 
 
-def timeouts_in_force(lab: Iterable[Node]) -> tuple[float, float]:
+def read_effective_timeouts(lab: Iterable[Node]) -> tuple[float, float]:
     """Return token and consensus (s) from the first node on which corosync answers.
 
     Source: corosync.conf(5). Raises StudentError if corosync runs on no node."""
@@ -82,4 +82,4 @@ def detection_time(lab: Lab) -> float:
     """Return token + consensus in force (s): how long the others take to give up a silent node.
 
     Raises StudentError if corosync runs on no node."""
-    return sum(timeouts_in_force(lab))
+    return sum(read_effective_timeouts(lab))

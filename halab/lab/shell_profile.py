@@ -8,6 +8,6 @@ from halab.core.settings import Settings
 PATH = "/etc/profile.d/halab.sh"
 
 
-def text(settings: Settings) -> str:
-    """The variables are not exported, so no program inherits them."""
+def render(settings: Settings) -> str:
+    """Return the profile's text. It exports nothing, so no program inherits the variables."""
     return "".join(f"{name}={shlex.quote(str(value))}\n" for name, value in settings.names.items())

@@ -59,7 +59,7 @@ from halab.grading.report import SIGNS, Check, Report, make_lab_facts
 from halab.grading.verdict_parts import Evidence, Parts
 from halab.host import student_side
 from halab.host.lab_host import Host
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halabctl.checker import attempts, deadlines, markers, runner, verdict
 from halabctl.checker.failure_evidence import gather, opening
 from halabctl.checker.failure_evidence.hidden_causes import HiddenCause
@@ -265,7 +265,7 @@ def pytest_internalerror(excinfo: pytest.ExceptionInfo[BaseException]) -> None:
 @pytest.fixture(scope="session")
 def lab() -> Iterator[Lab]:
     """The lab in which this process runs. All checks share its connections."""
-    lab = Lab(answers.ask(lambda: current().settings, Settings, "settings"))
+    lab = Lab(answers.ask(lambda: get_current_lab().settings, Settings, "settings"))
     image = answers.ask(lambda: _find_image(lab.host), str, "image")
     shell = ImageShell(Path(image)) if image else None
     settled.watched, scheduler.trusted = lab, shell
@@ -278,7 +278,7 @@ def lab() -> Iterator[Lab]:
 
 def _find_image(host: Host) -> str:
     """Return the golden image's folder; empty unless this is the machine's side of a lab host."""
-    is_machines_side = host.inside and host.record.two_sides and not student_side.here()
+    is_machines_side = host.inside and host.record.has_two_sides and not student_side.is_here()
     return host.record.image if is_machines_side else ""
 
 
@@ -515,7 +515,7 @@ def _enter_verdict(
 
 def _open_report(path: Path) -> Report:
     """Load the report at `path`, or make an empty one if that is about another lab instance."""
-    facts = make_lab_facts(Host(current().settings).record.model_dump())
+    facts = make_lab_facts(Host(get_current_lab().settings).record.model_dump())
     if path.exists():
         report = Report.load(path)
         if report.lab == facts:

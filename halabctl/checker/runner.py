@@ -159,7 +159,7 @@ def _forbid_redirections() -> Iterator[None]:
     redirects packets, before the block or after it.
     """
     host = Host(load())
-    if not (host.inside and host.record.two_sides):
+    if not (host.inside and host.record.has_two_sides):
         yield
         return
     student_namespaces.end_orphans(switch=host.settings.bridge_type == "openvswitch")

@@ -20,7 +20,7 @@ from halab.core import progress_events
 from halab.core.error_data import ErrorData
 from halab.core.errors import HalabError, LabError
 from halab.host.broker import Answer
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.checker import runner
 
 ONLY = "--only="
@@ -35,7 +35,7 @@ def grade(arguments: list[str]) -> Answer:
         with runner.temporary_folder() as folder:
             report = runner.run(chapters, folder / "report.json", only=only)
         if not only:
-            report.keep(current().settings.paths.report)
+            report.keep(get_current_lab().settings.paths.report)
         return report.model_dump(mode="json", by_alias=True)
 
     return make_answer(run_checks)

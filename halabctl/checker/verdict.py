@@ -17,7 +17,7 @@ from halab.core.errors import HalabError, HostKeyRefused, StudentError, Unreacha
 from halab.core.plain_values import in_words
 from halab.grading.expect import Mismatch, describe
 from halab.grading.verdict_parts import Parts, Row
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halabctl.code_folders import PACKAGES
 
 
@@ -127,7 +127,7 @@ def _find_network_faults() -> dict[str, str]:
     That is a fault of the bridge, a cable, an address, or a node's own interface or sshd.
     """
     try:
-        lab = current()
+        lab = get_current_lab()
         running = [node for node in lab if node.state == "running"]
         faults = {}
         for node in running:
@@ -182,6 +182,6 @@ def choose_advice(mark: dict, failures: int, hint: str) -> list[str]:
 
 def _fill_in_values(line: str) -> str:
     """Replace $VIP and similar names by the lab's values, because a shell does not know them."""
-    for name, value in current().settings.names.items():
+    for name, value in get_current_lab().settings.names.items():
         line = line.replace(f"${name}", str(value))
     return line

@@ -21,7 +21,7 @@ from halab.desk.narration import narrate
 from halab.drills.lab_lock import lock_lab
 from halab.grading import checked_chapters
 from halab.host import saved_clusters, student_side
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl import chapter_choice
 from halabctl.cli import own_folders, snapshot_lab
 from halabctl.cli.lab_host_entry import (
@@ -84,7 +84,7 @@ def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, so
 
     Example: halab lab --port 9000 my-work
     """
-    if current().host.inside:
+    if get_current_lab().host.inside:
         raise UsageError(
             "halab lab cannot run inside the lab host", fix="run it in another terminal"
         )
@@ -106,7 +106,7 @@ def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, so
         folder,
         "solved" if solved else "student",
         port,
-        current().settings.paths.desk,
+        get_current_lab().settings.paths.desk,
         printer(),
         address=str(address),
         browser=browser,
@@ -166,14 +166,14 @@ def run(
     names, busy = list[str](), False
     with suppress(HalabError, OSError):  # the run itself meets these errors, and records them
         names = chapter_choice.select_from_options(first, last, listed)
-        busy = saved_clusters.in_a_run(current().settings.paths)
+        busy = saved_clusters.is_run_in_progress(get_current_lab().settings.paths)
     if results:  # before the run writes its page there
         run_command.refuse_own_copies(results, names, notebooks)
     # A part, and a run that will be refused, must leave the results of the running one alone.
     alone = not (part or (busy and results))
     around = run_folder.begun(results, started, names)
     with around if alone else nullcontext(run_folder.Begun(results)) as run:
-        if markdown_file and not student_side.here():
+        if markdown_file and not student_side.is_here():
             _forget(markdown_file)
         refuse_wrong_use()
         request = run_command.Request(
@@ -185,7 +185,7 @@ def run(
             part=run_command.Part.model_validate_json(part) if part else None,
             folder=run.folder,
         )
-        lab = current()
+        lab = get_current_lab()
         if markdown_file and not lab.host.inside:  # notebooks cannot write there
             _refuse_output(markdown_file.absolute(), {})
         run.code, path = run_command.execute(lab, request)
@@ -255,7 +255,7 @@ def check(
             f"--checks: notebooks can write to {more}, and root would run its code",
             fix="keep your checks in a folder that holds no notebooks or results",
         )
-    lab = current()
+    lab = get_current_lab()
     names = names or select_runnable(
         [name for name in chapter_choice.select_range(None, None) if name in known], lab.settings
     )
@@ -270,7 +270,7 @@ def check(
         runner.temporary_folder() as folder,
     ):
         path, kept = folder / "report.json", folder / "answers"
-        if student_side.here():
+        if student_side.is_here():
             _refuse_own_checker(more, verbose, evidence)
             report = client.grade(names, path)
         else:
@@ -343,7 +343,7 @@ def reset(chapter: str) -> int:
     """
 
     (name,) = chapter_choice.select_range(chapter, chapter)
-    lab = current()
+    lab = get_current_lab()
     if lab.host.inside and saved_clusters.is_grading_lab(lab.settings.paths):
         # A hand-in cannot run our solutions, so a reset would leave it without a cluster.
         screen.print("halab resets nothing while it grades a hand-in")
@@ -373,7 +373,7 @@ def restore(number: int | None, copy: bool = False) -> int:
 
     Example: halab restore
     """
-    lab = current()
+    lab = get_current_lab()
     number = (number or 0) if copy else exchange.choose(lab, number)
     if not lab.host.inside:
         return run_inside(started_host(), *sys.argv[1:])

@@ -10,7 +10,7 @@ from halab.core import manifests
 from halab.core.errors import HalabError, StudentError, UsageError
 from halab.desk.narration import narrate
 from halab.drills.lab_lock import lock_lab
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halabctl import chapter_choice
 from halabctl.cli.lab_host_entry import rerun_inside, started_host
 from halabctl.root_side import lent_folders
@@ -88,7 +88,7 @@ def drill(
         _remove_old_report(out)
     names = catalogue.expand(faults)
     preflight.require_valid_limit(limit)
-    client, lab = ClientOptions(target, expect, command, verify), current()
+    client, lab = ClientOptions(target, expect, command, verify), get_current_lab()
     if target:
         Target.parse(lab, target, expect or "")
     if not lab.host.inside:

@@ -21,7 +21,7 @@ from halab.host import saved_clusters
 from halab.host.broker import Client, read_answer
 from halab.lab import incident_record as record
 from halab.lab.incident_results import CheckResult, Criterion
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halabctl import chapter_choice
 from halabctl.cli import snapshot_lab
 from halabctl.cli.lab_host_entry import (
@@ -59,7 +59,7 @@ def run_in_lab_host(command: Callable[..., None]) -> Callable[..., int]:
 
     @wraps(command)
     def run(**options: object) -> int:
-        lab = current()
+        lab = get_current_lab()
         if not lab.host.inside:
             return rerun_inside()
         _resume_practice(lab)
@@ -71,7 +71,10 @@ def run_in_lab_host(command: Callable[..., None]) -> Callable[..., int]:
 
 def _resume_practice(lab: Lab) -> None:
     """Boot an incident's cluster, if the machine was rebooted meanwhile."""
-    if clusters.is_practice_cluster(lab) and saved_clusters.stopped(lab.settings.paths).exists():
+    if (
+        clusters.is_practice_cluster(lab)
+        and saved_clusters.stopped_mark(lab.settings.paths).exists()
+    ):
         booting.resume(lab, printer())
 
 
@@ -159,7 +162,10 @@ class _ListedIncident:
 @click.option("--json", "as_json", is_flag=True, help="print JSON")
 def list_(as_json: bool) -> int:
     """List the incidents, with their levels, their symptoms and your results in this lab."""
-    states = {attempt.name: attempt.state for attempt in record.attempts(current().settings.paths)}
+    states = {
+        attempt.name: attempt.state
+        for attempt in record.read_attempts(get_current_lab().settings.paths)
+    }
     rows = [
         _ListedIncident(name, entry.level, entry.after, states.get(name, ""), entry.summary)
         for name, entry in incident_files.read_catalogue().items()
@@ -183,7 +189,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
     Without NAME, halab draws an incident that needs chapters 01 to 07 only. Without a seed, it
     prefers one that you have not tried.
     """
-    lab, print_line = current(), printer()
+    lab, print_line = get_current_lab(), printer()
     if name and level:
         raise UsageError("an incident has its level", fix="give either NAME or --level")
     name = name or _choose_incident(lab, level, seed)
@@ -201,7 +207,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
         return _run_and_publish(host)
     with _lock_lab(lab):
         _resume_practice(lab)
-        if attempt := record.current(lab.settings.paths):
+        if attempt := record.find_open_attempt(lab.settings.paths):
             fix = "`halab incident ticket` shows it, and `halab incident give-up` ends it"
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
         if is_hand_in and snapshots.count_covered_chapters(lab, way) < len(way):
@@ -236,7 +242,7 @@ def _choose_incident(lab: Lab, level: int | None, seed: int | None) -> str:
         if level in (None, entry.level) and not chapter_manifests[entry.after].optional
     ]
     if seed is None:
-        tried = [attempt.name for attempt in record.attempts(lab.settings.paths)]
+        tried = [attempt.name for attempt in record.read_attempts(lab.settings.paths)]
         names = [name for name in names if name not in tried] or names
     return random.Random(seed).choice(names)
 
@@ -262,7 +268,7 @@ def hint(lab: Lab) -> None:
 def check(lab: Lab, explain: bool, stay: bool) -> None:
     """Test your repair. Unless the setup is wrong, this crashes each node, which takes minutes."""
     with _lock_lab(lab):
-        attempt = record.current(lab.settings.paths)
+        attempt = record.find_open_attempt(lab.settings.paths)
         if attempt and attempt.result and explain:
             _repeat_last_result(attempt.result)
             progress_events.report_step(
@@ -272,7 +278,7 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
             progress_events.report_step(
                 "checking; if all looks right, nodes crash, which takes minutes"
             )
-        attempts = record.attempts(lab.settings.paths)
+        attempts = record.read_attempts(lab.settings.paths)
         if attempts and attempts[-1].state == "solved" and clusters.is_practice_cluster(lab):
             name = attempts[-1].name
             _tell(_Message(f"{name} is solved already. `halab incident debrief` explains it."))
@@ -320,7 +326,7 @@ def _show_result(result: CheckResult) -> None:
 
 def _load_debriefing(lab: Lab) -> text_layout.Text | None:
     """Return the debriefing of the last incident; None if that has none."""
-    attempts = record.attempts(lab.settings.paths)
+    attempts = record.read_attempts(lab.settings.paths)
     if not attempts or not attempts[-1].debriefing:
         return None
     if parts := attempts[-1].debriefing_parts:
@@ -352,7 +358,7 @@ def _leave_or_stay(lab: Lab, stay: bool) -> None:
 @incident.command()
 def debrief() -> int:
     """Show the cause, the log lines, a repair and the timeline of your last incident."""
-    debriefing = _load_debriefing(current())
+    debriefing = _load_debriefing(get_current_lab())
     if not debriefing:
         fix = "solve an incident, or run `halab incident give-up`"
         raise UsageError("there is no debriefing yet", fix=fix)

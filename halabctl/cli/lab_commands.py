@@ -20,7 +20,7 @@ from halab.drills import lab_lock
 from halab.host import saved_clusters, student_side
 from halab.host.broker import Client
 from halab.host.lab_host import Host
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halabctl.cli import own_folders, snapshot_lab
 from halabctl.cli.lab_host_entry import (
     _started_host,
@@ -70,7 +70,7 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
 
     Example: HALAB_NODES=4 halab up
     """
-    lab = current()
+    lab = get_current_lab()
     if not lab.host.inside:
         as_root()
         host = Host(load())
@@ -80,7 +80,7 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
             return _resume_inside(host) if empty else run_inside(host, "up")
     whole = False
     with lab_lock.lock_lab(lab, "`halab up`"):
-        if saved_clusters.stopped(lab.settings.paths).exists():
+        if saved_clusters.stopped_mark(lab.settings.paths).exists():
             with narrate("waiting for the nodes to boot"):
                 whole = booting.resume(lab, printer())
         # `lab.up` replaces the student's own rule for NAT, so a whole lab does without.
@@ -91,7 +91,7 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
 
 def _resume_inside(host: Host) -> int:
     """Boot the nodes of a stopped lab, and take back a drill's faults. Returns the exit code."""
-    is_due = saved_clusters.stopped(host.paths).exists() or lab_lock.leftover(host.paths)
+    is_due = saved_clusters.stopped_mark(host.paths).exists() or lab_lock.leftover(host.paths)
     return run_inside(host, "up", "--empty") if is_due else 0
 
 
@@ -105,13 +105,13 @@ def status(as_json: bool) -> int:
 
     Example: halab status --json
     """
-    lab = current()
+    lab = get_current_lab()
     if not lab.host.inside:
         as_root()
         if not lab.host.outdated and lab.host.running:
             return run_inside(lab.host, *sys.argv[1:])
     seen = lab.status()
-    seen["run"] = seen["running"] and saved_clusters.in_a_run(lab.settings.paths)
+    seen["run"] = seen["running"] and saved_clusters.is_run_in_progress(lab.settings.paths)
     seen["command"] = (lab_lock.holder(lab.settings.paths) or "a command") if seen["run"] else ""
     seen["faults_of"] = lab_lock.leftover(lab.settings.paths)
     seen |= _on_disk(lab, running=seen["running"])
@@ -125,12 +125,14 @@ def status(as_json: bool) -> int:
 def _on_disk(lab: Lab, *, running: bool) -> dict[str, object]:
     """Is the lab stopped, with how many bytes, and which clusters has it replaced?"""
     host, paths = lab.host, lab.settings.paths
-    stopped = not (running or host.process or host.survives) and saved_clusters.resumable(paths)
+    stopped = not (
+        running or host.process or host.nodes_outlive_it
+    ) and saved_clusters.is_resumable(paths)
     return {
         "stopped": stopped,
-        "size": saved_clusters.size(paths.folder) if stopped else None,
+        "size": saved_clusters.measure_size(paths.folder) if stopped else None,
         "incident": clusters.is_practice_cluster(lab),
-        "replaced": [one.model_dump() for one in saved_clusters.replaced(paths)],
+        "replaced": [one.model_dump() for one in saved_clusters.list_kept(paths)],
     }
 
 
@@ -142,7 +144,7 @@ def _print_status(lab: Lab, seen: dict) -> None:
         state = "running"
     elif not lab.host.inside and lab.host.process:
         state = "does not answer (halab up says why)"
-    elif lab.host.survives:
+    elif lab.host.nodes_outlive_it:
         state = "incomplete: its machines still run (halab up, or halab down)"
     elif seen["stopped"]:
         size = f"{seen['size'] / 10**6:.0f} MB"
@@ -226,7 +228,7 @@ def stop() -> int:
 
     Example: halab stop
     """
-    lab = current()
+    lab = get_current_lab()
     host, name = lab.host, lab.settings.name
     if host.inside:
         raise UsageError(
@@ -235,7 +237,7 @@ def stop() -> int:
         )
     as_root()
     is_private = lab.settings.capabilities.private_host
-    if (host.survives or not is_private) and not host.outdated:
+    if (host.nodes_outlive_it or not is_private) and not host.outdated:
         raise UsageError(
             f"the nodes of lab {name} do not run in its lab host, so halab does not stop them",
             fix="shut them down yourself; `halab up` goes on when they are back",
@@ -247,7 +249,7 @@ def stop() -> int:
     ending.end(host)  # This also ends a command that runs in it and holds the lock.
     with host.locked(waiting):
         labs.migrate(host)
-        if saved_clusters.resumable(host.paths) or host.survives or not is_private:
+        if saved_clusters.is_resumable(host.paths) or host.nodes_outlive_it or not is_private:
             ending.stop(host)
             screen.print(f"lab {name} is stopped; `halab up` or `halab lab` resumes it")
         else:
@@ -269,7 +271,7 @@ def down(agreed: bool = False) -> int:
 
     Example: halab down
     """
-    lab = current()
+    lab = get_current_lab()
     if lab.host.inside:
         if not agreed:
             clusters.make_room(lab, "halab down", printer())
@@ -317,20 +319,20 @@ def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoR
 
     Example: halab exec -- ipython
     """
-    if not current().host.inside:
+    if not get_current_lab().host.inside:
         papermill_arguments.choose_lab(
             command, f"{network_guard.find_halab_command()} exec --up -- "
         )
-    if start and not current().host.inside and (code := _resume_inside(_started_host())):
+    if start and not get_current_lab().host.inside and (code := _resume_inside(_started_host())):
         sys.exit(code)
-    if not current().host.inside:
+    if not get_current_lab().host.inside:
         as_root()
-        package_requests.serve(current().host)
+        package_requests.serve(get_current_lab().host)
     enter(machine=machine)
     papermill_paths.check(command)
     os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
     # pytest would warn that it cannot write its cache into the checkout.
-    if student_side.here():
+    if student_side.is_here():
         os.environ.setdefault("PYTEST_ADDOPTS", "-W ignore::pytest.PytestCacheWarning")
     try:
         os.execvp(command[0], command)
@@ -357,7 +359,7 @@ def _kernel(install: bool) -> int:
         (folder / "kernel.json").write_text(json.dumps(spec, indent=1))
         click.echo(f"the kernel halab is in {folder}")
         return 0
-    if not (host := current().host).inside:
+    if not (host := get_current_lab().host).inside:
         if code := _resume_inside(_started_host()):
             return code
         if host.record.uid:

@@ -27,8 +27,8 @@ from halab.core.settings import PREFIX, Settings, load, require_course
 from halab.course import clusters
 from halab.drills import lab_lock
 from halab.host import saved_clusters, student_side
-from halab.host.lab_host import Host, readable
-from halab.lab.lab import Lab, current
+from halab.host.lab_host import Host, readable_umask
+from halab.lab.lab import Lab, get_current_lab
 from halabctl.checker.busy import mark_busy
 from halabctl.cli import own_folders, own_session
 from halabctl.jupyter import proxy
@@ -121,7 +121,7 @@ def as_root() -> None:
 @contextmanager
 def as_owner() -> Iterator[None]:
     """Let root write files in the block as the user who called halab (seteuid(2))."""
-    if os.geteuid() or student_side.here():
+    if os.geteuid() or student_side.is_here():
         yield
         return
     user = get_calling_user()
@@ -140,12 +140,12 @@ def enter(*, machine: bool = False) -> Lab:
     Outside the lab host, this process becomes the same command inside, with `machine` on the
     machine's side. Raises HostDown.
     """
-    lab = current()
+    lab = get_current_lab()
     if not lab.host.inside:
         as_root()
         touch(lab.host)
         command = _command_inside(lab.host, *sys.argv[1:], machine=machine, apart=_RELAYED)
-        if lab.host.record.two_sides and not machine:  # our caller may have left us open files
+        if lab.host.record.has_two_sides and not machine:  # our caller may have left us open files
             os.closerange(3, max(map(int, os.listdir("/proc/self/fd"))) + 1)
         _join_limits(lab.host)
         os.execvp(command[0], command)
@@ -155,7 +155,7 @@ def enter(*, machine: bool = False) -> Lab:
 
 def touch(host: Host) -> None:
     """Note that somebody works in this lab: `halab down` asks, and the cache takes no disks."""
-    saved_clusters.untouched(host.paths).unlink(missing_ok=True)
+    saved_clusters.untouched_mark(host.paths).unlink(missing_ok=True)
 
 
 def rerun_inside(*, machine: bool = False) -> int:
@@ -165,7 +165,7 @@ def rerun_inside(*, machine: bool = False) -> int:
     that an interrupted command can end in order.
     """
     as_root()
-    return run_inside(current().host, *sys.argv[1:], machine=machine)
+    return run_inside(get_current_lab().host, *sys.argv[1:], machine=machine)
 
 
 def started_host(*folders: Path) -> Host:
@@ -247,8 +247,8 @@ def _command_inside(host: Host, *argv: str, machine: bool, apart: Sequence[str])
     If a stream is redirected, the command `apart` starts it in a session without a terminal.
     """
     inherited.set_limits()
-    command = host.command_inside(*build_python_command("halab", *argv), as_root=machine)
-    if machine or not host.record.two_sides:
+    command = host.build_command_inside(*build_python_command("halab", *argv), as_root=machine)
+    if machine or not host.record.has_two_sides:
         return command
     if all(os.isatty(stream) for stream in range(3)):
         return [sys.executable, "-I", terminal.__file__, *command]
@@ -277,7 +277,7 @@ def forward_signals(nsenter: int) -> list[int]:
     return received
 
 
-@readable()
+@readable_umask()
 def start_host(host: Host, *, agreed: bool = False) -> None:
     """Build the image and start the lab host, as far as they are missing. Needs root.
 
@@ -295,9 +295,9 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
         inherited.require_limits()
         doctor.require(settings)
     _require_inotify(host)
-    if host.process or host.survives:  # It keeps the image that it was started with.
+    if host.process or host.nodes_outlive_it:  # It keeps the image that it was started with.
         same_settings(host, settings)
-        if host.survives:
+        if host.nodes_outlive_it:
             system_host.admit_again(settings, port=not host.process)
     elif _resumes(host):  # So does a lab that is stopped.
         doctor.require_memory(settings)
@@ -311,7 +311,7 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
 def _require_inotify(host: Host) -> None:
     """Raise MachineLacks if other labs leave too few inotify instances for one more."""
     settings = host.settings
-    starts = settings.capabilities.shares_kernel and not (host.process or host.survives)
+    starts = settings.capabilities.shares_kernel and not (host.process or host.nodes_outlive_it)
     if starts and not inotify.room_for(settings.nodes):
         raise inotify.exhausted(f"lab {settings.name}")
 
@@ -321,13 +321,13 @@ def _resumes(host: Host) -> bool:
 
     One that does not fit gives way to a new lab, if nobody has worked in it.
     """
-    if not saved_clusters.resumable(host.paths):
+    if not saved_clusters.is_resumable(host.paths):
         return False
     try:
         same_settings(host, host.settings)
         _same_image(host)
     except UsageError, LabError:
-        if not saved_clusters.untouched(host.paths).exists():
+        if not saved_clusters.untouched_mark(host.paths).exists():
             raise
         ending.remove(host)
         return False
@@ -369,7 +369,7 @@ def end(host: Host) -> None:
     ending.end(host)  # This also ends a command that runs in it and holds the lock.
     with host.locked(waiting):
         labs.migrate(host)
-        if host.survives:
+        if host.nodes_outlive_it:
             _remove_survivors(host)
         ending.remove(host)
 
@@ -462,5 +462,5 @@ def only_run(lab: Lab, who: str = "`halab run`", *, nests: bool = False) -> Iter
 
 def _refuse_run(paths: LabPaths) -> None:
     """Raise UsageError while a command holds the lab, even a run that is busy elsewhere."""
-    if saved_clusters.in_a_run(paths):
+    if saved_clusters.is_run_in_progress(paths):
         raise lab_lock.refusal(lab_lock.holder(paths) or "`halab run`")

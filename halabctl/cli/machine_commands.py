@@ -24,8 +24,8 @@ from halab.core.settings import (
 )
 from halab.core.timeouts import seconds
 from halab.course import chapters
-from halab.host.lab_host import Host, readable
-from halab.lab.lab import current
+from halab.host.lab_host import Host, readable_umask
+from halab.lab.lab import get_current_lab
 from halabctl.cli.lab_host_entry import as_root, build, end, printer, screen
 from halabctl.machine import programs, uninstalling
 from halabctl.machine.doctor import examine, require_for_image
@@ -158,7 +158,7 @@ def image(
     as_root()
     screen.stderr = as_json
     engine = engine_for(Host(golden.settings))
-    with readable():
+    with readable_umask():
         if source:
             archive.load(golden, source, printer())
         if not golden.built:
@@ -223,7 +223,7 @@ def uninstall(agreed: bool) -> int:
 
     Example: halab uninstall --yes
     """
-    if current().host.inside:
+    if get_current_lab().host.inside:
         raise UsageError(
             "halab uninstall cannot run inside the lab host, which it ends",
             fix="run it in another terminal",

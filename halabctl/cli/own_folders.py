@@ -29,7 +29,7 @@ TRACES = (
 
 def lend(host: Host, usual: Sequence[Path], named: Sequence[Path]) -> None:
     """Lend the named folders, and those of the usual ones that halab made or makes now."""
-    if not host.record.two_sides:
+    if not host.record.has_two_sides:
         return
     new = [folder for folder in usual if not os.path.lexists(folder)]
     ours = []

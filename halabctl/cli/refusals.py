@@ -6,7 +6,7 @@ import click
 
 from halab.core.errors import UsageError, make_unknown_name_error
 from halab.core.settings import CONFIG_VARIABLE
-from halab.host.lab_host import INSIDE
+from halab.host.lab_host import INSIDE_VARIABLE
 
 #: A JupyterHub always names this file of settings, but need not have it.
 _OF_A_HUB = "/etc/halab.toml"
@@ -47,7 +47,12 @@ def refuse_wrong_use() -> None:
 def require_settings_file() -> None:
     """Raise UsageError if HALAB_CONFIG names no file. A lab host may hide it, and needs none."""
     named = os.environ.get(CONFIG_VARIABLE)
-    if named and named != _OF_A_HUB and INSIDE not in os.environ and not os.path.isfile(named):
+    if (
+        named
+        and named != _OF_A_HUB
+        and INSIDE_VARIABLE not in os.environ
+        and not os.path.isfile(named)
+    ):
         message = f"{CONFIG_VARIABLE} names {named}, which is not a file"
         raise UsageError(message, fix=f"correct the path, or unset {CONFIG_VARIABLE}")
 

@@ -16,7 +16,7 @@ from halab.core.errors import HalabError, MachineLacks
 from halab.course import exercises
 from halab.grading.report import Chapter, Check
 from halab.host.broker import Client, read_answer
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.classroom.graders.failed_cells import NOTEBOOK_OUT_OF_TIME
 from halabctl.classroom.job import Outcome
 from halabctl.cli.preview import printable
@@ -40,7 +40,10 @@ def replay(hand_in: bytes, folder: Path, packed: list[str]) -> None:
     """Show what a teacher would give for the chapters `packed` from `folder`, or why we cannot."""
     click.echo("testing it as your teacher will, which takes minutes; an interrupt keeps the file")
     try:
-        shown = {row.facts.name: row.grade for row in Overview(current().settings, folder).count()}
+        shown = {
+            row.facts.name: row.grade
+            for row in Overview(get_current_lab().settings, folder).count()
+        }
         with (
             progress_events.listening(lambda step: click.echo(f"{step.text} …")),
             _connected() as link,
@@ -64,7 +67,7 @@ def _say(*texts: str) -> None:
 @contextmanager
 def _connected() -> Iterator[socket.socket]:
     """A connection to `halabctl.cli.replay_service`. Raises MachineLacks, and as `talk` does."""
-    host = current().host
+    host = get_current_lab().host
     if host.inside:
         with Client(host.paths.broker).talk("replay") as link:
             yield link

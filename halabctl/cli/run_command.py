@@ -89,7 +89,7 @@ def execute(lab: Lab, request: Request) -> tuple[int, Path | None]:
 def graded(lab: Lab, path: Path) -> Report:
     """The report that the machine's side keeps, where notebooks can write only to a copy."""
     copy = Report.load(path)
-    if not (copy.chapters and lab.host.record.two_sides):
+    if not (copy.chapters and lab.host.record.has_two_sides):
         return copy
     report = Report.load(lab.settings.paths.report)
     names = {chapter.name for chapter in copy.chapters}
@@ -281,7 +281,7 @@ def _leave_page(host: Host, folder: Path, names: list[str], failure: str) -> Non
             return
         try:
             writer = build_python_command("halabctl.run.page", str(folder), failure, *names)
-            command = host.command_inside(*writer)
+            command = host.build_command_inside(*writer)
             with other_labs.run_in_background(command, line) as process:
                 process.wait(seconds(PAGE_DEADLINE))
         except (HalabError, OSError, subprocess.TimeoutExpired) as error:

@@ -26,7 +26,11 @@ def fill_cache(host: Host, chapter: str) -> None:
     if name in snapshot_cache.names(host) or (host.paths.snapshots / name).exists():
         return
     older_image = host.record.image != str(Image(host.settings).folder)
-    if saved_clusters.untouched(host.paths).exists() or older_image or not snapshots.has_room(host):
+    if (
+        saved_clusters.untouched_mark(host.paths).exists()
+        or older_image
+        or not snapshots.has_room(host)
+    ):
         return
     screen.print("a second lab runs the earlier chapters once; later resets use its disks")
     with host.locked(waiting):

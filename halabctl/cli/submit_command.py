@@ -11,7 +11,7 @@ from halab.core import student_files
 from halab.core.command import build_python_command
 from halab.core.errors import DISK_FULL_ERRNOS, LabError, StudentError, UsageError
 from halab.core.files import write_bytes
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl import chapter_choice
 lazy from halab.course import chapters
 lazy from halabctl.classroom.hand_ins import archives, choosing, copies, missing_files
@@ -65,7 +65,7 @@ def submit(
         raise UsageError("--student has no id", fix="write your id in the course after --student")
     if check and no_replay:
         raise UsageError("--check excludes --no-replay", fix="leave out one of them")
-    if check and current().host.inside:
+    if check and get_current_lab().host.inside:
         raise UsageError(
             "--check cannot start a lab from here", fix="run it in a terminal of your machine"
         )

@@ -7,7 +7,7 @@ from halab.core.errors import UsageError
 from halab.course import clusters
 from halab.host import saved_clusters
 from halab.lab import incident_record
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl import chapter_choice
 from halabctl.cli.incident_commands import _lock_lab
 from halabctl.cli.lab_host_entry import _run_and_publish, started_host
@@ -24,7 +24,7 @@ def tour(end: bool) -> int:
 
     Example: halab tour && halab drill power-cut
     """
-    lab, last = current(), manifests.find_first_with_service().name
+    lab, last = get_current_lab(), manifests.find_first_with_service().name
     if not lab.settings.capabilities.makes_nodes:
         raise UsageError("the tour needs nodes that halab makes", fix="begin with chapter 02")
     chapter_choice.require_nodes([last], lab.settings.nodes)
@@ -42,7 +42,7 @@ def tour(end: bool) -> int:
             exchange.end_practice(lab, progress_events.report_step)
             click.echo("The tour is over. If you had nodes of your own, they are back.")
             return 0
-        if attempt := incident_record.current(lab.settings.paths):
+        if attempt := incident_record.find_open_attempt(lab.settings.paths):
             fix = "solve it first, or run `halab incident leave`"
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
         clusters.begin_tour(lab, progress_events.report_step)

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from halab.core.template import render
 from halab.core.timeouts import seconds
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.root_side import container
 from halabctl.root_side.broker.listener import peer
 
@@ -21,7 +21,7 @@ from halabctl.root_side.broker.listener import peer
 def explanation(folder: Path) -> list[str]:
     """Say what has ended, where the student's notebooks are (`folder`), and how to go on."""
     what = "The lab has ended, and JupyterLab with it."
-    if current().host.process:
+    if get_current_lab().host.process:
         what = "JupyterLab has ended."
     how = (
         'To go on, run the command that opened JupyterLab again, for example "make lab", and open '

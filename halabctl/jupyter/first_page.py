@@ -21,7 +21,7 @@ from halab.course import chapters, exercises, hand_in_note, whose_cluster
 from halab.course.variant import rename_nodes
 from halab.grading.report import Chapter, Report
 from halab.lab import incident_record
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.editions import maximum_points, missing_answers, student_edition
 from halabctl.jupyter import last_replay
 
@@ -95,7 +95,7 @@ class Overview:
         """The overview as it is now, in Markdown."""
         rows, attempts = self.count(), []
         with suppress(LabError):
-            attempts = incident_record.attempts(self.paths)
+            attempts = incident_record.read_attempts(self.paths)
         values = {"rows": rows, "attempts": attempts, "elsewhere": self.elsewhere}
         cluster = whose_cluster.find_place(self.paths)
         is_open = cluster.chapter in self.rows and not self.rows[cluster.chapter].is_finished
@@ -178,7 +178,10 @@ def _load_jupyter_server_extension(server: Any) -> None:
     """Jupyter's server calls this once, when it starts."""
 
     def keep_up() -> None:
-        overview, never = Overview(current().settings, Path(server.root_dir)), threading.Event()
+        overview, never = (
+            Overview(get_current_lab().settings, Path(server.root_dir)),
+            threading.Event(),
+        )
         while not never.wait(2):
             with suppress(OSError, ValueError, HalabError):  # the student may delete the page
                 overview.refresh()

@@ -23,7 +23,7 @@ from halab.core.command import build_python_command
 from halab.core.errors import HalabError
 from halab.core.locks import lock_or_refuse
 from halab.core.paths import IN_CHECKOUT, WRITABLE
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.jupyter import hub_account
 from halabctl.jupyter.proxy import Hub, open_jupyterlab
 from halabctl.root_side.isolation import cgroups
@@ -60,7 +60,7 @@ def main() -> int:
             # The hub repeats its signal if the end takes long.
             for number in (signal.SIGINT, signal.SIGTERM):
                 signal.signal(number, signal.SIG_IGN)
-            end = "stop" if current().settings.capabilities.private_host else "down"
+            end = "stop" if get_current_lab().settings.capabilities.private_host else "down"
             subprocess.run(
                 build_python_command("halab", end), stdin=subprocess.DEVNULL, check=False
             )
@@ -68,7 +68,7 @@ def main() -> int:
 
 def _serve(user: pwd.struct_passwd, hub: dict[str, str], url: str, port: socket.socket) -> int:
     """Start the lab and JupyterLab, and the proxy when JupyterLab answers."""
-    folder, host = Path(user.pw_dir, FOLDER), current().host
+    folder, host = Path(user.pw_dir, FOLDER), get_current_lab().host
     token = hub_account.read_token(user)
     if host.folder.exists() and not hub_account.is_lab_of_account(host, user, token, folder):
         name = hub_account.set_lab_aside(host)

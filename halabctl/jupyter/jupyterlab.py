@@ -35,7 +35,7 @@ from halab.core.timeouts import seconds
 from halab.course.variant import rename_nodes
 from halab.desk.cell_timer import JUPYTERLAB_VARIABLE
 from halab.lab import shell_profile
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.code_folders import TEMPLATES
 from halabctl.editions import submission, work_copies
 from halabctl.file_trees import make_folder
@@ -51,7 +51,7 @@ def main() -> NoReturn:
     """Prepare the folder that is named on the command line, and become Jupyter's server."""
     folder, sockets = Path(sys.argv[1]), Path(sys.argv[2])
     base, edition = sys.argv[3].rstrip("/"), sys.argv[4]
-    settings = current().settings
+    settings = get_current_lab().settings
     own = own_folder(folder)
     token = secrets.token_hex(24)
     page = f"{base}/lab?token={token}"
@@ -192,7 +192,7 @@ def configure(settings: Settings, own: Path, prefix: str = "") -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(json.dumps(content, indent=1))
     shutil.copy(TEMPLATES / "cells.js", own / EXTENSION)
-    (own / "bashrc").write_text(render("bashrc.j2", variables=shell_profile.text(settings)))
+    (own / "bashrc").write_text(render("bashrc.j2", variables=shell_profile.render(settings)))
 
 
 LAB_SETTINGS = {

@@ -27,7 +27,7 @@ from halab.core.errors import HostDown, LabError, UsageError
 from halab.core.files import read_text
 from halab.core.locks import is_held
 from halab.core.timeouts import eventually
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.jupyter import closed_page
 from halabctl.root_side import container
 from halabctl.root_side.broker.listener import peer
@@ -83,7 +83,7 @@ def open_jupyterlab(
     ):
         url = hub.url if hub else f"http://{LOCALHOST}:{listener.getsockname()[1]}"
         _give(Path(sockets), desk)
-        host, first = current().host, None
+        host, first = get_current_lab().host, None
         if host.process and host.settings.capabilities.private_host:
             first = host.process.children[0]
         server = _Server(folder, Path(sockets), url, edition, host.record.student, first)

@@ -11,7 +11,7 @@ import psutil
 from halab.core.errors import MachineLacks
 from halab.core.settings import Settings
 from halab.host.lab_host import Host
-from halab.lab.engines.domains import TRANSLATED
+from halab.lab.engines.domains import TRANSLATION_CACHE_MIB
 from halabctl.machine import programs, sudo
 from halabctl.root_side import inotify, permissions
 from halabctl.root_side.images import accelerator
@@ -143,9 +143,9 @@ def _found(what: str, needed: dict[str, str], setup: str) -> Finding:
 
 
 def _kernel(settings: Settings) -> Iterator[Finding]:
-    if cgroups.pure_v2():
+    if cgroups.is_pure_v2():
         layout = "v2"
-    elif cgroups.hierarchies():
+    elif cgroups.list_hierarchies():
         layout = "v1"
     else:
         layout = "none"
@@ -222,7 +222,7 @@ def _memory_of_machines(settings: Settings) -> list[Finding]:
         return []
     each = settings.memory + OVERHEAD
     if _emulated(settings):
-        each += TRANSLATED
+        each += TRANSLATION_CACHE_MIB
     need = settings.nodes * each
     free = psutil.virtual_memory().available >> 20
     what = f"{need} MiB of memory for {settings.nodes} machines"

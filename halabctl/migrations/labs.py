@@ -25,13 +25,15 @@ def migrate(host: Host) -> None:
     if not paths.host_record.exists():
         _migrate_from_0_1(host)
     with suppress(FileNotFoundError):
-        if not saved_clusters.practice(paths).read_bytes():  # 0.2 did not note whose cluster waits
+        if not saved_clusters.practice_mark(
+            paths
+        ).read_bytes():  # 0.2 did not note whose cluster waits
             waiting = [
                 cluster.number
-                for cluster in saved_clusters.replaced(paths)
+                for cluster in saved_clusters.list_kept(paths)
                 if cluster.by == saved_clusters.INCIDENT
             ]
-            write_text(saved_clusters.practice(paths), str(max(waiting, default=0)))
+            write_text(saved_clusters.practice_mark(paths), str(max(waiting, default=0)))
     if old := host.readable_record:
         # A setting that a release did not know had its default.
         unknown = Settings.model_fields.keys() - old.settings.keys()
@@ -54,7 +56,7 @@ def _migrate_from_0_1(host: Host) -> None:
         record = read_record(path, HostRecord, fix="")
     if not record:
         return
-    for key in host.paths.keys.glob("*") if record.two_sides else ():
+    for key in host.paths.keys.glob("*") if record.has_two_sides else ():
         os.chown(key, record.student, record.student, follow_symlinks=False)
     host.paths.records.mkdir(exist_ok=True)
     path.rename(host.paths.host_record)

@@ -23,7 +23,7 @@ def share(host: Host, *folders: Path) -> None:
 
     Raises HostDown, LabError; UsageError for a folder with something in it that halab runs.
     """
-    if folders and host.record.two_sides:
+    if folders and host.record.has_two_sides:
         for folder in folders:
             _refuse_to_lend(folder)
             _refuse_course(folder, host.record)

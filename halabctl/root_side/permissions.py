@@ -44,7 +44,7 @@ def for_every_lab(status: Path = Path("/proc/self/status")) -> Iterator[Permissi
         f"without {', '.join(missing)}" if missing else "",
         _option(*(f"--cap-add {name}" for name in missing)),
     )
-    tops = [cgroups.ROOT] if cgroups.pure_v2() else cgroups.hierarchies()
+    tops = [cgroups.ROOT] if cgroups.is_pure_v2() else cgroups.list_hierarchies()
     yield Permission(
         "control groups that root can change",
         "mounted read-only" if any(map(_read_only, tops)) else "",

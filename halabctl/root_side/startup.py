@@ -66,7 +66,7 @@ def start(
     """
     _refuse_other_owners(host, owner)
     _refuse_long_path(host)
-    if host.survives and not host.process:
+    if host.nodes_outlive_it and not host.process:
         # A damaged record is made anew.
         record = host.readable_record or _new_record(host, image, owner, facts)
         owner = pwd.getpwuid(record.uid)
@@ -81,13 +81,13 @@ def start(
         _until_ready(host, remaining, lambda: host.process is not None)
         _repair(host, owner)
         return
-    if saved_clusters.resumable(host.paths):
+    if saved_clusters.is_resumable(host.paths):
         _start_again(host, owner)
         return
     ending.remove(host)
     try:
         _make_folders(host, owner)
-        saved_clusters.untouched(host.paths).touch()
+        saved_clusters.untouched_mark(host.paths).touch()
         _save(host, _new_record(host, image, owner, facts), owner)
         _launch(host)
     except BaseException as error:
@@ -112,7 +112,7 @@ def _start_again(host: Host, owner: pwd.struct_passwd) -> None:
     # A teacher's folder leaves no trace on the nodes, so it may change between two starts.
     news["settings"] = record.settings | host.settings.model_dump(mode="json", include={"course"})
     _save(host, record.model_copy(update=news), owner)
-    saved_clusters.stopped(host.paths).touch()
+    saved_clusters.stopped_mark(host.paths).touch()
     _launch(host)
 
 
@@ -129,7 +129,7 @@ def _refuse_other_owners(host: Host, owner: pwd.struct_passwd) -> None:
     record = host.readable_record
     if not record or record.uid == owner.pw_uid:
         return
-    if host.running or (record.two_sides and saved_clusters.resumable(host.paths)):
+    if host.running or (record.has_two_sides and saved_clusters.is_resumable(host.paths)):
         with suppress(KeyError):  # in a new container, the same student may have another id
             raise UsageError(
                 f"lab {host.settings.name} belongs to {pwd.getpwuid(record.uid).pw_name}",

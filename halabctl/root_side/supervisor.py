@@ -34,7 +34,7 @@ from halab.core.settings import Settings
 from halab.core.timeouts import seconds
 from halab.host.broker import Client
 from halab.host.host_record import HostRecord
-from halab.host.lab_host import INSIDE, NAMESPACES, START_AFRESH, Host
+from halab.host.lab_host import INSIDE_VARIABLE, NAMESPACES, START_AFRESH, Host
 from halab.host.restricted import leave_keyring
 from halab.host.user_ids import STUDENTS
 from halabctl.root_side import inherited, replays
@@ -227,10 +227,10 @@ def repair(paths: LabPaths) -> None:
     Outside the lab host, this process first goes there, and into its cgroups.
     """
     record, settings = recorded(paths)
-    if os.environ.get(INSIDE) != settings.name:
+    if os.environ.get(INSIDE_VARIABLE) != settings.name:
         cgroups.enter(settings.name)
         again = build_python_command("halabctl.root_side.supervisor", str(paths.folder), "repair")
-        command = Host(settings).command_inside(*again, as_root=True)
+        command = Host(settings).build_command_inside(*again, as_root=True)
         os.execvp(command[0], command)
     daemons = Daemons(paths.logs, settings)
     if not Client(paths.broker).answers:

@@ -40,7 +40,7 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
 
     The cluster may have been broken before, so only a damaged disk is an error (LabError).
     """
-    if not saved_clusters.stopped(lab.settings.paths).exists():
+    if not saved_clusters.stopped_mark(lab.settings.paths).exists():
         return False
     line("resuming your lab")
     resumed = Client(lab.settings.paths.broker).ask("resume_cluster", Resumed)

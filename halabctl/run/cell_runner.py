@@ -19,14 +19,14 @@ from nbformat.v4 import new_code_cell, new_notebook
 
 from halab.course import clusters
 from halab.drills import lab_lock
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.run import chain
 from halabctl.run.outcomes import CELL_FAILED, CELL_SUCCEEDED
 
 
 def start_client(stack: ExitStack) -> NotebookClient:
     """Start a kernel as `halab run` does for a hand-in. It ends when `stack` is closed."""
-    stack.enter_context(lab_lock.lock_lab(current(), "a second pass", reentrant=False))
+    stack.enter_context(lab_lock.lock_lab(get_current_lab(), "a second pass", reentrant=False))
     stack.enter_context(clusters.act_as_command())
     folder = stack.enter_context(TemporaryDirectory())
     stack.enter_context(chain.send_verdicts_to(Path(folder, "report.json")))

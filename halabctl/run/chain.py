@@ -86,7 +86,7 @@ class Run:
         if self.path.exists():
             return Report.load(self.path)
         facts = make_lab_facts(self.lab.host.record.model_dump())
-        return Report(schema=1, lab=facts, is_copy=student_side.here())
+        return Report(schema=1, lab=facts, is_copy=student_side.is_here())
 
     def execute(self, line: Callable[[str], None]) -> int:
         """Run the chapters and stop at the first that does not pass.
@@ -126,7 +126,7 @@ class Run:
     def _write_bookmark(self, name: str) -> None:
         """Set the bookmark of halab's own cluster, for a student who opens a chapter on it."""
         paths, manifest = self.lab.settings.paths, chapters.all_manifests().get(name)
-        if manifest and saved_clusters.maker(paths):
+        if manifest and saved_clusters.read_maker(paths):
             built = manifest.after if manifest.anytime else name
             solved = bookmarks.read(paths).last_solved_chapter if self.notebooks else name
             bookmarks.write(paths, bookmarks.Bookmark(built=built or "", solved=solved))

@@ -18,7 +18,7 @@ from halab.drills.rehearsal import Round
 from halab.drills.service import Service
 from halab.drills.verdict import SIGNS
 from halab.lab.lab import Lab
-from halab.lab.predictions import timeouts_in_force
+from halab.lab.predictions import read_effective_timeouts
 lazy from halab.desk import figures
 
 FILES = PAGE, JUNIT, JSON = "index.html", "junit.xml", "drill.json"
@@ -168,7 +168,7 @@ def write_files(report: DrillReport, folder: Path) -> None:
 
 def _read_settings(lab: Lab, service: Service) -> dict[str, str]:
     """Return the settings of the lab and the cluster that shape the measured times."""
-    token, consensus = timeouts_in_force(lab)
+    token, consensus = read_effective_timeouts(lab)
     cib = pacemaker.cib(quorate_node(lab))
     settings = {
         "corosync's token": f"{token:g} s",

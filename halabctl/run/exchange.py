@@ -21,7 +21,7 @@ def end_practice(lab: Lab, line: LinePrinter) -> None:
     by = "halab incident leave"
     if not is_practice_cluster(lab):
         line("the lab has your own cluster")
-    elif own_number := saved_clusters.before_practice(lab.settings.paths):
+    elif own_number := saved_clusters.find_cluster_before_practice(lab.settings.paths):
         progress_events.publish(progress_events.Step("now", "booting your own cluster"))
         _exchange(lab, own_number, by, line)
         booting.resume(lab, lambda text: None)
@@ -37,7 +37,7 @@ def choose(lab: Lab, number: int | None) -> int:
 
     Without `number`, choose the newest that a person made, or else the newest of all.
     """
-    kept = saved_clusters.replaced(lab.settings.paths)
+    kept = saved_clusters.list_kept(lab.settings.paths)
     if not kept:
         raise UsageError(
             f"lab {lab.settings.name} has no cluster that a reset or a run has replaced",

@@ -34,7 +34,7 @@ from halab.lab.incident_results import (
     Timeline,
     format_duration,
 )
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halabctl.checker import service
 
 
@@ -56,7 +56,7 @@ def make_script(text: str, values: dict[str, str]) -> bytes:
 @as_lab_errors()
 def start(lab: Lab, incident: Incident, seed: int) -> str:
     """Break the healthy cluster, and return the ticket once the symptom shows."""
-    if not clusters.is_practice_cluster(lab) or record.current(lab.settings.paths):
+    if not clusters.is_practice_cluster(lab) or record.find_open_attempt(lab.settings.paths):
         raise UsageError("this cluster is not free for an incident", fix="halab incident start")
     values = incident.draw_values(seed, lab.settings)
     third_node = lab.node(values["THIRD"])
@@ -84,7 +84,7 @@ def start(lab: Lab, incident: Incident, seed: int) -> str:
     progress_events.report_step("your ticket is on its way")
     settled.let_transition_end(third_node)
     setup_digest = load_outcome().digest_setup(lab)
-    with record.changing(lab.settings.paths) as attempts:
+    with record.edit_attempts(lab.settings.paths) as attempts:
         attempts[:] = [earlier for earlier in attempts if earlier.name != incident.name]
         is_watched = not manifests.read_all()[incident.after].optional
         attempt = Attempt(
@@ -102,7 +102,7 @@ def format_ticket(lab: Lab, incident: Incident, attempt: Attempt) -> str:
 
 def give_hint(lab: Lab, incident: Incident, attempt: Attempt) -> str:
     """Count one more hint, and return all hints so far."""
-    with record.changing(lab.settings.paths) as attempts:
+    with record.edit_attempts(lab.settings.paths) as attempts:
         attempts[-1].hints = count = min(attempt.hints + 1, len(incident.hints))
     values = incident.draw_values(attempt.seed, lab.settings)
     hints = [
@@ -156,7 +156,7 @@ def _judge(
     # Read the logs before the first check, because its crashes fill them with other errors.
     log_lines = attempt.logged or _find_log_lines(lab, incident, attempt)
     untouched = attempt.broken == load_outcome().digest_setup(lab)
-    with record.changing(lab.settings.paths) as attempts:
+    with record.edit_attempts(lab.settings.paths) as attempts:
         attempts[-1].logged = log_lines
         attempts[-1].checking = True
         attempts[-1].result = None
@@ -168,16 +168,16 @@ def _judge(
         no_verdict = error.one_line
         raise
     finally:
-        with record.changing(lab.settings.paths) as attempts:
+        with record.edit_attempts(lab.settings.paths) as attempts:
             attempts[-1].checking = False
             attempts[-1].no_verdict = no_verdict
-    with record.changing(lab.settings.paths) as attempts:
+    with record.edit_attempts(lab.settings.paths) as attempts:
         attempts[-1].checks.append(began)
     return verdict
 
 
 def _record_result(lab: Lab, result: Result) -> None:
-    with record.changing(lab.settings.paths) as attempts:
+    with record.edit_attempts(lab.settings.paths) as attempts:
         attempts[-1].result = result
 
 
@@ -187,7 +187,7 @@ def _reveal_details(lab: Lab, incident: Incident, result: Result) -> str:
         result.details = load_outcome().explain(incident.after)
         _record_result(lab, result)
     if result.details:
-        with record.changing(lab.settings.paths) as attempts:
+        with record.edit_attempts(lab.settings.paths) as attempts:
             attempts[-1].explained.append(time.time())
     return result.details
 
@@ -224,7 +224,7 @@ def _close(lab: Lab, incident: Incident, *, solved: bool) -> str:
         repair=fill_in(incident.repair, values),
         timeline=make_timeline(attempt, end, solved=solved),
     )
-    with record.changing(lab.settings.paths) as attempts:
+    with record.edit_attempts(lab.settings.paths) as attempts:
         attempts[-1].state = "solved" if solved else "given up"
         attempts[-1].debriefing = str(debriefing)
         attempts[-1].debriefing_parts = debriefing
@@ -270,7 +270,7 @@ def _wrap(text: str) -> str:
 
 def _require_open_attempt(lab: Lab) -> Attempt:
     """Return the open attempt. Raises UsageError if there is none."""
-    attempt = record.current(lab.settings.paths)
+    attempt = record.find_open_attempt(lab.settings.paths)
     if not attempt:
         fix = "`halab incident start` begins one; `halab incident leave` brings your cluster back"
         raise UsageError("no incident is open", fix=fix)
@@ -279,11 +279,11 @@ def _require_open_attempt(lab: Lab) -> Attempt:
 
 def answer(action: str, name: str, seed: str) -> str | dict:
     """Do what the client asks for. Return a text, or a `CheckResult` as JSON. Raises HalabError."""
-    lab = current()
+    lab = get_current_lab()
     if action == "after":
         return find(name).after
     if action in ("start", "check", "explain"):
-        with lock_or_wait(record.at_work(lab.settings.paths), lambda: None):
+        with lock_or_wait(record.work_lock(lab.settings.paths), lambda: None):
             if action == "start":
                 return start(lab, find(name), int(seed))
             attempt = _require_open_attempt(lab)

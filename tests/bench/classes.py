@@ -46,9 +46,9 @@ class Watch(threading.Thread):
 
     def run(self) -> None:
         while not self.over.wait(15):  # reading PSS takes processor time
-            folders = cgroup_tree.folders("grade-*")
+            folders = cgroup_tree.list_folders("grade-*")
             for folder in folders[0].parent.glob(folders[0].name):
-                pids = cgroup_tree.processes(folder.name.removeprefix("halab-"))
+                pids = cgroup_tree.list_pids(folder.name.removeprefix("halab-"))
                 self.memory = max(self.memory, memory(pids))
                 self.processes = max(self.processes, len(pids))
 

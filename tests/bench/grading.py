@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 
 from halab.core.errors import LabError
 from halab.grading import client
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl import chapter_choice
 from tests.mutants.virtual_ip import an_address_for_itself
 
@@ -46,7 +46,7 @@ def right() -> dict[str, float]:
 
 def wrong() -> dict[str, float]:
     """Give the virtual IP a wrong prefix, and grade its chapter."""
-    mistake = an_address_for_itself(current())
+    mistake = an_address_for_itself(get_current_lab())
     next(mistake)  # returns when the cluster has nothing left to do
     try:
         return {"red verdict": graded(WRONG, 1)}

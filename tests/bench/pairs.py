@@ -83,7 +83,7 @@ def course(checkout: Path) -> Measured:
     try:
         halab(checkout, "up", "--empty")
         five = timed(lambda: halab(checkout, "run", "--to", "05"))
-        yield "lab after chapter 05, MiB", memory(cgroup_tree.processes(LAB))
+        yield "lab after chapter 05, MiB", memory(cgroup_tree.list_pids(LAB))
         check = ("check", "01", "02", "03", "04", "05")
         spent = median(work(lambda: halab(checkout, *check)) for _ in range(3))
         yield "checks of 01 to 05, processor s", spent

@@ -72,7 +72,7 @@ def idle() -> Iterator[tuple[str, float]]:
     halab("up")
     idle_machine()  # the nodes answer before they have started everything
     yield "idle work", idle_machine()
-    yield "idle memory", memory(cgroup_tree.processes(LAB))
+    yield "idle memory", memory(cgroup_tree.list_pids(LAB))
 
 
 def idle_machine() -> float:
@@ -90,7 +90,7 @@ def chain() -> Iterator[tuple[str, float]]:
     whole = timed(lambda: halab("run", "--to", FIVE[-1]))
     yield "chain work", processor_seconds() - before
     yield "chain", whole
-    yield "chain memory", memory(cgroup_tree.processes(LAB))
+    yield "chain memory", memory(cgroup_tree.list_pids(LAB))
 
 
 def finish_chapters() -> None:

@@ -33,7 +33,7 @@ from halab.core.timeouts import seconds
 from halab.course import chapters, clusters, exercises
 from halab.course.exercises import Exercise
 from halab.desk import _repeats
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halabctl.checker import runner
 from halabctl.editions import student_edition
 from halabctl.run import chain, reset
@@ -186,7 +186,7 @@ def main() -> int:
     known = [one for one in exercises.read_all().values() if one.checks or one.kind == "practice"]
     parser.add_argument("names", nargs="+", choices=[one.name for one in known])
     names = parser.parse_args().names
-    lab, good = current(), True
+    lab, good = get_current_lab(), True
     for name in names:
         one = exercises.find(name)
         found = try_exercise(lab, one)

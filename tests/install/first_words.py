@@ -5,14 +5,14 @@ halab exec --root -- python -m tests.install.first_words
 
 import libvirt
 
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 
 #: The kernel's last line before the programs of its initramfs.
 END = b"as init process"
 
 
 def main():
-    lab = current()
+    lab = get_current_lab()
     node = lab.node(1)
     lab.network.up()
     node.make_disk(configured=True)

@@ -40,7 +40,7 @@ from halab.desk import _repeats
 from halab.grading import client
 from halab.grading.finding import DEFECT
 from halab.lab.fence_device import FenceDevice
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halabctl.editions import student_edition
 from halabctl.editions.lessons import FOR_SHOW
 from halabctl.jupyter.jupyterlab import KERNEL_CONFIG
@@ -81,7 +81,7 @@ class Walk:
         self.has_stopped = False
         self.faults: list[str] = []
         self.in_a_row = 0
-        notebook = student_edition.read(chapter, current().settings.node_name)
+        notebook = student_edition.read(chapter, get_current_lab().settings.node_name)
         valid = {
             name: routes.answers()[name].valid[choice.valid]
             for name, choice in route.items()
@@ -254,7 +254,7 @@ def plan_for(journey: str, chapter: str, asked: argparse.Namespace) -> Plan:
 
 def travel(journey: str, route: Route, chapters: list[str], asked: argparse.Namespace) -> list[str]:
     """Run these chapters, and return their faults. Raises Stop."""
-    lab, records = current(), manifests.read_all()
+    lab, records = get_current_lab(), manifests.read_all()
     faults, passed, last = [], [], ""
     for chapter in chapters:
         before = records[chapter].after or ""
@@ -328,7 +328,7 @@ def main() -> int:
     for name in asked.journeys or routes.planned():
         if not asked.led:
             print(f"== journey {name}", flush=True)
-        if current().host.inside:
+        if get_current_lab().host.inside:
             route = planned.get(name) or routes.drawn(int(name))
             # As one command, or chapter 01 would keep a copy of each journey's cluster.
             with clusters.act_as_command(asked.led or COMMAND):

@@ -23,7 +23,7 @@ import pytest
 from halab.core.command import Result
 from halab.core.settings import PREFIX, Settings
 from halab.course import chapters
-from halab.host.lab_host import INSIDE
+from halab.host.lab_host import INSIDE_VARIABLE
 from halab.lab.lab import Lab
 from halabctl.cli.lab_host_entry import as_owner
 from halabctl.root_side import ending
@@ -200,7 +200,7 @@ def _enter(lab: Lab) -> None:
     for space in spaces:
         if setns(space, 0):
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    os.environ[INSIDE] = os.environ[f"{PREFIX}NAME"] = lab.settings.name
+    os.environ[INSIDE_VARIABLE] = os.environ[f"{PREFIX}NAME"] = lab.settings.name
 
 
 @contextmanager

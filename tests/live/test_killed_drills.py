@@ -35,7 +35,7 @@ def live() -> Iterator[Live]:
 def students_ban(live: Live) -> Iterator[None]:
     assert ssh(live, ADD_BAN).ok
     yield
-    assert not saved_clusters.drill_note(live.settings.paths).exists()
+    assert not saved_clusters.drill_note_file(live.settings.paths).exists()
     assert not tables(live)
     eventually(lambda: not live.within(lambda: list(problems(live.lab))), within=20, every=1)
     assert ssh(live, "crm configure show | grep -Eo '(cli|students)-[^ ]*'").stdout.split() == [BAN]
@@ -50,7 +50,7 @@ def python(live: Live, call: str) -> subprocess.Popen:
 
 
 def tables(live: Live) -> list[str]:
-    return live.within(lambda: packet_filter.tables(live.lab.host))
+    return live.within(lambda: packet_filter.list_tables(live.lab.host))
 
 
 def until_broken(live: Live, word: str = "") -> None:
@@ -92,8 +92,8 @@ def test_a_closed_terminal_repairs(live: Live, command: str) -> None:
     eventually(is_broken, within=200, every=0.2)
     os.close(terminal)
     os.waitpid(pid, 0)
-    eventually(lambda: not saved_clusters.in_a_run(paths), within=200)
-    assert not saved_clusters.drill_note(paths).exists()
+    eventually(lambda: not saved_clusters.is_run_in_progress(paths), within=200)
+    assert not saved_clusters.drill_note_file(paths).exists()
     ssh(live, ADD_BAN)
 
 

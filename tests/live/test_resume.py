@@ -50,7 +50,8 @@ def cluster():
         rule = f"flush chain ip halab postrouting; add rule ip halab postrouting {OWN_RULE}"
         ok(live, "exec", "--", "nft", rule)
         eventually(
-            lambda: OWN_RULE in saved_clusters.cluster(live.settings.paths.records).rules, within=15
+            lambda: OWN_RULE in saved_clusters.read_cluster(live.settings.paths.records).rules,
+            within=15,
         )
         yield live
 
@@ -188,12 +189,12 @@ def test_without_its_record_the_fence_device_takes_the_key_of_a_node(new_lab):
     live = new_lab(nodes=2).up()
     ok(live, "ssh", "pacemaker01", "mkdir /etc/cluster; echo key > /etc/cluster/fence_xvm.key")
     ok(live, "stop")
-    (live.settings.paths.records / saved_clusters.CLUSTER).unlink()
+    (live.settings.paths.records / saved_clusters.CLUSTER_FILE).unlink()
     live.up()
     live.kill()  # now the record has it
     live.up()
     assert live.within(lambda: FenceDevice(live.lab).running)
-    assert saved_clusters.cluster(live.settings.paths.records).fence_key == b"key\n".hex()
+    assert saved_clusters.read_cluster(live.settings.paths.records).fence_key == b"key\n".hex()
 
 
 def test_down_asks_a_person_and_refuses_a_script(new_lab):

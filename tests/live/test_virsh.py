@@ -26,7 +26,7 @@ def test_virsh_switches_a_node_and_changes_nothing_else(new_lab, bridge_type: st
         assert "read only access" in virsh(command)
     Client(settings.paths.broker).ask("predict", seconds=None)
     assert "destroyed" in virsh("destroy")
-    assert predictions.registered(settings)[-1].power_cut
+    assert predictions.read_predictions(settings)[-1].power_cut
     assert "domain is not running" in virsh("destroy")
     assert "read only access" in virsh("start --paused")
     assert "shut off" in virsh("domstate")
@@ -43,7 +43,7 @@ def test_both_sockets_open_only_the_labs_libvirt_and_answer_its_queries(new_lab)
     queries = "list --all --title; list --name --inactive; version; nodeinfo; uri; hostname"
     for query in ("dominfo", "domstate", "dumpxml", "domiflist", "domuuid"):
         queries += f"; {query} pacemaker01"
-    for path in (LIBVIRT_READ_ONLY, virsh_address.socket(live.lab.settings)):
+    for path in (LIBVIRT_READ_ONLY, virsh_address.get_socket_path(live.lab.settings)):
         other = virsh(f"test+unix:///default?socket={path}", "list")
         assert other.status == 1 and "only to the lab's own libvirt" in other.stderr
         own = virsh(f"lxc+unix:///system?socket={path}", queries)

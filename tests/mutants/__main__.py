@@ -27,7 +27,7 @@ from halab.core.errors import HalabError
 from halab.course.prerequisites import count_finished_chapters
 from halab.grading.finding import DEFECT
 from halab.grading.report import Check, Report
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halabctl.checker import runner
 from tests.mutants import FIRST, MUTANTS, Mutant, affected, graded_at, stages
 
@@ -143,7 +143,7 @@ def main() -> int:
     asked = parser.parse_args()
     if not asked.names and not asked.healthy:
         parser.error("name a mutant, or use --healthy; `make mutants` tries all")
-    lab = current()
+    lab = get_current_lab()
     asked_stages = {MUTANTS[name].stage for name in asked.names}
     if asked.stage:
         asked_stages.add(asked.stage)

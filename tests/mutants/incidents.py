@@ -31,11 +31,11 @@ def started_again(lab, exercise, other_seed=False):
     name, seed = manifests.import_course_module(
         CHECKS / "ch08_incidents/chapter_08.py"
     ).draw_incident(lab.settings, exercise)
-    before = record.attempts(lab.settings.paths)
+    before = record.read_attempts(lab.settings.paths)
     incident.start(name, seed=seed + other_seed)
     yield
     lab.down()
-    with record.changing(lab.settings.paths) as found:
+    with record.edit_attempts(lab.settings.paths) as found:
         found[:] = before
 
 

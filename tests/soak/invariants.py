@@ -57,7 +57,7 @@ def no_branch_is_left(live: Live, run: int) -> None:
     """The other labs of the run with this process id end, and so does its part in this lab."""
     state, paths = live.settings.state, live.settings.paths
     eventually(
-        lambda: [*state.glob(f"branch-*-pid{run}"), saved_clusters.in_a_run(paths)],
+        lambda: [*state.glob(f"branch-*-pid{run}"), saved_clusters.is_run_in_progress(paths)],
         lambda left: not any(left),
         within=60,
         what="no branch of the run is left",
@@ -80,11 +80,11 @@ def traces(live: Live) -> set[str]:
     """What the machine has now of everything that a lab could leave behind, one text for each."""
     found = {f"interface {name}" for name in psutil.net_if_addrs()}
     found |= {f"mount {point}" for point in read_mount_points()}
-    found |= {f"cgroup {path}" for path in cgroup_tree.folders(live.name) if path.exists()}
+    found |= {f"cgroup {path}" for path in cgroup_tree.list_folders(live.name) if path.exists()}
     found |= {f"file {path}" for path in live.settings.state.glob(f"*{live.name}*")}
     for top in (Path("/tmp"), Path("/var/tmp")):
         found |= {f"file {path}" for path in top.iterdir() if path.name.startswith(TEMPORARY)}
-    inside = cgroup_tree.processes(live.name)
+    inside = cgroup_tree.list_pids(live.name)
     for process in psutil.process_iter():
         with suppress(psutil.Error):  # it has just ended
             if process.pid in inside or process.environ().get("HALAB_NAME") == live.name:

@@ -19,7 +19,7 @@ GAP, EARLIER = ("seconds", "twice", "stays"), ("seconds", "stays")
     ],
 )
 def test_only_the_last_answer_to_this_exercise_counts(said, counted, settings, monkeypatch):
-    rows = [predictions.Registered(seconds, 3.6, 1.0, names) for seconds, names in said]
-    monkeypatch.setattr(predictions, "registered", lambda settings: rows)
+    rows = [predictions.RegisteredPrediction(seconds, 3.6, 1.0, names) for seconds, names in said]
+    monkeypatch.setattr(predictions, "read_predictions", lambda settings: rows)
     found = checks._list_tested_predictions(Lab(settings))
     assert [one.seconds for one in found] == counted

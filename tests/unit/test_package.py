@@ -7,7 +7,7 @@ from types import ModuleType
 import pytest
 
 import halab
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 
 
 @pytest.mark.parametrize("name", halab.__all__)
@@ -17,7 +17,7 @@ def test_every_public_name_exists(name: str) -> None:
 
 
 def test_the_package_lab_does_not_hide_the_function() -> None:
-    assert halab.lab().settings == current().settings
+    assert halab.lab().settings == get_current_lab().settings
 
 
 def test_a_small_program_of_the_lab_host_loads_no_large_library() -> None:

@@ -59,7 +59,7 @@ def live(machine: Live) -> Iterator[Live]:
 def there(machine: Live, given: dict[str, str]) -> tuple[str, ...]:
     """Return a command that runs another one as the machine's root, with only these settings."""
     # The student's side of the outer lab may not start a lab.
-    enter = machine.lab.host.command_inside(as_root=True)
+    enter = machine.lab.host.build_command_inside(as_root=True)
     options = ("--unset=HALAB_INSIDE", "--unset=HALAB_TIMEOUT_SCALE", "-C", str(REPOSITORY))
     return (*enter, "env", *options, *(f"{key}={value}" for key, value in given.items()))
 

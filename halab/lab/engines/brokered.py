@@ -1,4 +1,4 @@
-"""The lab's engine as the student's side has it: the machine's side does the work.
+"""The engine that notebooks use. It forwards each action to the broker, which does the work.
 
 Every method that touches a node asks the broker for the verb of the same name
 (`halabctl.root_side.broker.verbs`). Names, paths and XML follow from the settings, so they need no
@@ -30,14 +30,14 @@ class Brokered(Engine):
 
     def __init__(self, host: Host) -> None:
         super().__init__(host)
-        self._facts = DOMAINS[host.settings.engine](host)
+        self._domains = DOMAINS[host.settings.engine](host)
         self._broker = Client(host.paths.broker)
 
     @cached_property
     def hypervisor(self) -> Hypervisor:
         """The libvirt connection of the nodes; a notebook can only look."""
         uri = self.capabilities.libvirt_uri
-        if student_side.here():
+        if student_side.is_here():
             uri = self.capabilities.libvirt_uri_through(LIBVIRT_READ_ONLY)
         return Hypervisor(uri)
 
@@ -45,11 +45,11 @@ class Brokered(Engine):
 
     def domain_xml(self, node: Identity) -> str:
         """Render the node's domain, to show it. `define` renders it anew."""
-        return self._facts.domain_xml(node)
+        return self._domains.domain_xml(node)
 
     def disk(self, node: Identity) -> dict[str, str]:
         """Tell where the parts of the disk are."""
-        return self._facts.disk(node)
+        return self._domains.disk(node)
 
     # -- make it, power -------------------------------------------------------------------------
 
@@ -89,7 +89,7 @@ class Brokered(Engine):
     def console(self, node: Identity) -> Iterator[socket.socket]:
         """Open the machine's console, while the block runs. Raises UsageError if it is in use."""
         with ExitStack() as stack:
-            try:  # libvirt would give a container's console to both, and each half of its output
+            try:  # libvirt would let two users open a container's console, and split its output
                 stack.enter_context(
                     lock_or_refuse(self.host.paths.locks / f"{node.name}.console", "")
                 )

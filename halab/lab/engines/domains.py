@@ -1,4 +1,4 @@
-"""What follows from a lab's settings alone: each node's domain, and the paths of its disk.
+"""Derive each node's libvirt domain, and the paths of its disk, from the lab's settings.
 
 Notebooks show both, and the engines in `halabctl.root_side.engines` build the nodes from them.
 """
@@ -21,11 +21,11 @@ CMDLINE = "root=/dev/vda rw console=tty0 console=ttyS0 net.ifnames=0 quiet mitig
 #: (admin guide, "norandmaps"). QEMU 7.2 translates code for one address. With random addresses it
 #: translated every process anew, and a command took 50 ms instead of 15.
 #: An emulated kernel can panic while it boots, before any watchdog runs; it then boots again.
-EMULATED = "norandmaps panic=10"
+EMULATED_CMDLINE = "norandmaps panic=10"
 #: Chapters cut the power soon after a student's change. Linux keeps a new file in memory for half a
 #: minute, and the cut would leave it empty. With this it is on the disk within seconds (admin
 #: guide, "sysctl/vm" and "ext4"). A lab with `disks` keeps the defaults: it shows what a cut loses.
-_WRITES_SOON = (
+_QUICK_WRITEBACK_CMDLINE = (
     "rootflags=commit=1 sysctl.vm.dirty_expire_centisecs=50 sysctl.vm.dirty_writeback_centisecs=50"
 )
 #: QEMU's machine type for each architecture that `vm.xml.j2` is written for.
@@ -33,11 +33,11 @@ MACHINES = {"x86_64": "q35"}
 #: MiB for the translated code of an emulated machine. When that is full, QEMU throws all of it away
 #: and translates anew. One boot fills 117 MiB. With 128, a node of a cluster began anew every 18 s
 #: (`info jit` of QEMU's monitor).
-TRANSLATED = 512
+TRANSLATION_CACHE_MIB = 512
 
 
-def architecture() -> str:
-    """This machine's architecture. Raises MachineLacks if the engine does not support it."""
+def require_architecture() -> str:
+    """Return this machine's architecture. Raises MachineLacks if engine vm lacks it."""
     arch = platform.machine()
     if arch not in MACHINES:
         raise MachineLacks(
@@ -91,12 +91,12 @@ class MachineDomains:
     def domain_xml(self, node: Identity) -> str:
         """Render the virtual machine's domain."""
         record = self.host.record
-        arch = architecture()
+        arch = require_architecture()
         cmdline = [CMDLINE]
         if record.accel != "kvm":
-            cmdline.append(EMULATED)
+            cmdline.append(EMULATED_CMDLINE)
         if not self.host.settings.disks:
-            cmdline.append(_WRITES_SOON)
+            cmdline.append(_QUICK_WRITEBACK_CMDLINE)
         return render(
             "vm.xml.j2",
             node=node,
@@ -108,7 +108,7 @@ class MachineDomains:
             disk=self.disk(node),
             cmdline=" ".join(cmdline),
             user=self.user,
-            translated=TRANSLATED,
+            translated=TRANSLATION_CACHE_MIB,
         )
 
     @property
@@ -133,7 +133,7 @@ class MachineDomains:
         return self.disks / "shared.raw"
 
 
-#: By the setting `engine`.
+#: The setting `engine` -> the class that renders its domains.
 DOMAINS: dict[str, type[ContainerDomains | MachineDomains]] = {
     "lxc": ContainerDomains,
     "vm": MachineDomains,

@@ -38,7 +38,7 @@ class ExistingMachines(Engine):
 
     def __init__(self, host: Host) -> None:
         super().__init__(host)
-        self._links: dict[str, Ssh] = {}
+        self._connections: dict[str, Ssh] = {}
 
     # -- power ----------------------------------------------------------------------------------
 
@@ -49,16 +49,16 @@ class ExistingMachines(Engine):
         often (sshd_config(5), PerSourcePenalties)."""
         if self._answers_arp(node):
             return NodeState.RUNNING
-        return NodeState.SHUT_OFF if self._off(node) else NodeState.UNKNOWN
+        return NodeState.SHUT_OFF if self._is_off(node) else NodeState.UNKNOWN
 
     def start(self, node: Identity) -> None:
         """Switch a machine on that has a fence agent and does not run."""
-        if _power(node) and self.state(node) is not NodeState.RUNNING:
+        if _get_power_command(node) and self.state(node) is not NodeState.RUNNING:
             self._switch(node, "on")
 
     def power_off(self, node: Identity) -> None:
         """Switch the machine off by its fence agent; without one, reboot it at once."""
-        if _power(node):
+        if _get_power_command(node):
             self._switch(node, "off")
         else:
             print(
@@ -66,26 +66,27 @@ class ExistingMachines(Engine):
                 "notice to the cluster."
             )
             with suppress(HalabError):  # the machine may go down before it answers
-                self._link(node).run(CRASH, seconds(5))
+                self._get_connection(node).run(CRASH, seconds(5))
             eventually(
                 lambda: not is_listening(node.address, 22),
                 within="daemon",
                 every=0.02,
                 what=f"{node.name} is silent",
             )
-        self._hang_up(node)
+        self._disconnect(node)
 
     def _switch(self, node: Identity, action: str) -> None:
         """Switch a machine `on` or `off`. A fence agent returns when that is done."""
-        done = agent(self.host.run, node, action)
-        if not done.ok:
-            ended, fix = agent_failed(node, done)
-            raise LabError(f"could not switch {node.name} {action}: {ended}", fix=fix)
+        result = run_fence_agent(self.host.run, node, action)
+        if not result.ok:
+            reason, fix = explain_agent_failure(node, result)
+            raise LabError(f"could not switch {node.name} {action}: {reason}", fix=fix)
 
-    def _off(self, node: Identity) -> bool:
-        if not _power(node):
+    def _is_off(self, node: Identity) -> bool:
+        """Tell whether the machine has a fence agent that reports it as off."""
+        if not _get_power_command(node):
             return False
-        return agent(self.host.run, node, "status").status == OFF
+        return run_fence_agent(self.host.run, node, "status").status == OFF
 
     # -- observe --------------------------------------------------------------------------------
 
@@ -95,35 +96,35 @@ class ExistingMachines(Engine):
         A silent machine holds nothing when its fence agent says that it is off, or when nobody
         answers ARP for its own address: then no kernel of it is on the network."""
         try:
-            result = self._link(node).run("ip -j -4 addr", seconds(5))
+            result = self._get_connection(node).run("ip -j -4 addr", seconds(5))
         except Unreachable, DeadlinePassed:
-            self._hang_up(node)
-            gone = self._off(node) or self._answers_arp(node) is False
-            return {} if gone else None
+            self._disconnect(node)
+            is_gone = self._is_off(node) or self._answers_arp(node) is False
+            return {} if is_gone else None
         return parse_addresses(result.stdout) if result.ok else None
 
     def runs(self, node: Identity, program: str) -> bool | None:
         """Return False for a machine that is off, else None: its processes are not seen."""
-        return False if self._off(node) else None
+        return False if self._is_off(node) else None
 
     def _answers_arp(self, node: Identity) -> bool | None:
-        """True when the machine's kernel answers ARP. None: ARP could not be asked."""
+        """Tell whether the machine's kernel answers ARP; None if we could not ask."""
         try:
             interface = ReadOnlyNetwork(self.host).interface
             return bool(arp.find_answering_macs(self.host.run, interface, node.address, first=True))
         except HalabError:
             return None
 
-    def _link(self, node: Identity) -> Ssh:
-        """The connection for observations, kept until the machine is silent."""
-        if node.name not in self._links:
+    def _get_connection(self, node: Identity) -> Ssh:
+        """Return the SSH connection for observations, which is separate from the node's own."""
+        if node.name not in self._connections:
             keys = Keys(self.host.settings.paths.keys)
-            known = keys.known_hosts(self.host.settings.identities)
-            self._links[node.name] = Ssh(node, keys.private_key(node), known)
-        return self._links[node.name]
+            known_hosts = keys.known_hosts(self.host.settings.identities)
+            self._connections[node.name] = Ssh(node, keys.private_key(node), known_hosts)
+        return self._connections[node.name]
 
-    def _hang_up(self, node: Identity) -> None:
-        link = self._links.pop(node.name, None)
+    def _disconnect(self, node: Identity) -> None:
+        link = self._connections.pop(node.name, None)
         if link:
             link.close()
 
@@ -146,13 +147,13 @@ class ReadOnlyNetwork(LabNetwork):
         return {}
 
 
-def agent(run: Callable[[str], Result], node: Identity, action: str) -> Result:
+def run_fence_agent(run: Callable[[str], Result], node: Identity, action: str) -> Result:
     """Run the node's fence agent with an action: `on`, `off` or `status`.
 
     `run` runs a shell command. Raises DeadlinePassed, whose message leaves the agent's command out:
     it may hold a password."""
     try:
-        return run(f"{_power(node)} --action {action}")
+        return run(f"{_get_power_command(node)} --action {action}")
     except DeadlinePassed:
         raise DeadlinePassed(
             f"the fence agent of {node.name} did not end in time",
@@ -160,13 +161,13 @@ def agent(run: Callable[[str], Result], node: Identity, action: str) -> Result:
         ) from None
 
 
-def agent_failed(node: Identity, done: Result) -> tuple[str, str]:
-    """Tell how a fence agent ended and where to look, without its options: (what, fix)."""
-    program = _power(node).split()[0]
-    ended = f"{program} ended with status {done.status}: {done.stderr.strip()[-300:]}"
-    return ended, f"see {program}(8), and `power` in halab.toml"
+def explain_agent_failure(node: Identity, result: Result) -> tuple[str, str]:
+    """Return a description of a fence agent's failure, and advice. Both omit its options."""
+    program = _get_power_command(node).split()[0]
+    reason = f"{program} ended with status {result.status}: {result.stderr.strip()[-300:]}"
+    return reason, f"see {program}(8), and `power` in halab.toml"
 
 
-def _power(node: Identity) -> str:
-    """The fence agent's command line; empty: the machine has none."""
+def _get_power_command(node: Identity) -> str:
+    """Return the fence agent's command line, or "" if the machine has none."""
     return node.machine.power if node.machine else ""

@@ -38,7 +38,9 @@ def gather_evidence(lab: Lab, services: list[str], parts: Parts) -> list[Evidenc
     """
     evidence: list[Evidence] = []
     with suppress(Exception), answers.recording.paused():
-        if answers.recording.is_playing_back or incident_record.current(lab.settings.paths):
+        if answers.recording.is_playing_back or incident_record.find_open_attempt(
+            lab.settings.paths
+        ):
             return []
         surveys, rules = _survey_lab(lab, services)
         if not planted_faults.has_open_diagnosis(

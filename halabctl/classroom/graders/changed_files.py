@@ -22,7 +22,7 @@ from halab.core.command import run_here
 from halab.core.errors import LabError
 from halab.core.files import open_file
 from halab.core.records import read_record, write_record
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.root_side.engines.lxc_observer import first_process
 
 #: A line of checksums about a program or a library. /bin, /sbin and /lib are links into /usr.
@@ -150,7 +150,7 @@ def _load_checksums(image: Path, records: Path) -> dict[str, str]:
 
 def main() -> None:
     """Print the changes on all containers that run."""
-    lab = current()
+    lab = get_current_lab()
     image = Path(lab.host.record.image)
     expected = _load_checksums(image, lab.host.paths.records) | NO_PRELOAD
     written, programs = {}, set()

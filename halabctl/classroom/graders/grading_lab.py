@@ -185,7 +185,7 @@ class GradingLab:
 
     def _build_inside_command(self, module: str, *argv: str) -> list[str]:
         """Return the command line that runs a module on the machine's side. Raises HostDown."""
-        return self.host.command_inside(*build_python_command(module, *argv), as_root=True)
+        return self.host.build_command_inside(*build_python_command(module, *argv), as_root=True)
 
     def join_limits(self) -> None:
         """Give this process the lab's limits, and one for files: notebooks can write to the log."""
@@ -244,7 +244,7 @@ class GradingLab:
         ]
         for node in nodes:
             ssh = build_python_command("halab", "ssh", node, " ".join([PACK_NODE_FILES, *paths]))
-            packed = self._capture_output(self.host.command_inside(*ssh, as_root=False))
+            packed = self._capture_output(self.host.build_command_inside(*ssh, as_root=False))
             (self.folder / f"{node}.tar.gz").write_bytes(packed)
 
     def _capture_output(self, command: list[str]) -> bytes:

@@ -43,7 +43,7 @@ class RemoteKernel:
 def start_kernel(lab: GradingLab, seconds: float) -> Iterator[RemoteKernel]:
     """Give a kernel in a confined lab, which ends with the block. Raises HostDown."""
     process = subprocess.Popen(
-        lab.host.command_inside(*build_python_command("halabctl.run.cell_runner")),
+        lab.host.build_command_inside(*build_python_command("halabctl.run.cell_runner")),
         env=lab.env,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,

@@ -16,7 +16,7 @@ from halab.lab import incident_record
 def clock(paths: LabPaths) -> dict | None:
     """The open incident, and for how many seconds it has been open. A browser's time may differ."""
     with suppress(LabError):  # a damaged record must not hide the cluster
-        if one := incident_record.current(paths):
+        if one := incident_record.find_open_attempt(paths):
             return {"name": one.name, "started": one.started, "seconds": time.time() - one.started}
     return None
 

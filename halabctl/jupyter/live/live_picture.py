@@ -26,7 +26,7 @@ from halab.core.template import render
 from halab.core.timeouts import seconds
 from halab.course import whose_cluster
 from halab.desk import colours
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.checker.busy import is_busy
 from halabctl.jupyter.live import live_incident
 from halabctl.jupyter.live.live_state import Poller
@@ -189,7 +189,7 @@ def _exchange(address: tuple[str, int], request: bytes) -> bytes:
 def main() -> None:
     """Serve the picture of the current lab on the unix socket that is named on the command line."""
     with PictureServer(sys.argv[1], PictureHandler) as server:
-        server.poller = Poller(current())
+        server.poller = Poller(get_current_lab())
         threading.Thread(target=server._visitor.run, daemon=True).start()
         server.serve_forever()
 

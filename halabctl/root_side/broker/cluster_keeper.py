@@ -22,7 +22,14 @@ from halab.core.records import write_record
 from halab.core.timeouts import seconds
 from halab.host import saved_clusters
 from halab.host.network import Network
-from halab.host.saved_clusters import ABOUT, CLUSTER, MOST, MOST_OF_HALAB, Cluster, Replaced
+from halab.host.saved_clusters import (
+    ABOUT_FILE,
+    CLUSTER_FILE,
+    MAX_KEPT,
+    MAX_KEPT_OF_HALAB,
+    Cluster,
+    Replaced,
+)
 from halab.lab import incident_record
 from halabctl.file_trees import remove_tree
 from halabctl.root_side.broker.fence_daemon import KEY, FenceDaemon
@@ -70,10 +77,10 @@ class Keeper:
     def save(self) -> None:
         """Record the cluster. Without libvirtd, or on a full disk, the last record stays."""
         with self.lock, suppress(HalabError, OSError):
-            if not saved_clusters.stopped(self._paths).exists():
+            if not saved_clusters.stopped_mark(self._paths).exists():
                 seen = self._seen()
-                if seen != saved_clusters.cluster(self._paths.records):
-                    write_record(self._paths.records / CLUSTER, seen, mode=0o600)
+                if seen != saved_clusters.read_cluster(self._paths.records):
+                    write_record(self._paths.records / CLUSTER_FILE, seen, mode=0o600)
 
     def _seen(self) -> Cluster:
         seen = Cluster()
@@ -96,9 +103,9 @@ class Keeper:
         Raises LabError for a damaged disk, before any node starts.
         """
         with self.lock:
-            if not saved_clusters.stopped(self._paths).exists():
+            if not saved_clusters.stopped_mark(self._paths).exists():
                 return Resumed()
-            saved = saved_clusters.cluster(self._paths.records)
+            saved = saved_clusters.read_cluster(self._paths.records)
             done = Resumed(recorded=saved is not None)
             self._unplug()
             self._discard_copies()
@@ -116,7 +123,7 @@ class Keeper:
                 write_text(
                     saved_clusters.boot_mark(self._paths), datetime.now().astimezone().isoformat()
                 )
-            saved_clusters.stopped(self._paths).unlink()
+            saved_clusters.stopped_mark(self._paths).unlink()
             for node in nodes:
                 self._engine.start(node)
             return done
@@ -167,8 +174,8 @@ class Keeper:
         """
         with self.lock:
             self._require_agreement(by)
-            practice = saved_clusters.practice(self._paths)
-            again, own = practice.exists(), saved_clusters.before_practice(self._paths)
+            practice = saved_clusters.practice_mark(self._paths)
+            again, own = practice.exists(), saved_clusters.find_cluster_before_practice(self._paths)
             kept = self._move_out(by, chapters)
             if by == saved_clusters.INCIDENT and not again:
                 write_text(practice, str(kept.number if kept else 0))
@@ -183,7 +190,7 @@ class Keeper:
         Raises UsageError for an unknown number, and as `set_aside` does.
         """
         with self.lock:
-            known = {one.number: one for one in saved_clusters.replaced(self._paths)}
+            known = {one.number: one for one in saved_clusters.list_kept(self._paths)}
             if number not in known:
                 raise make_unknown_name_error("cluster", str(number), [str(one) for one in known])
             kept = self._move_out(by, chapters, spare=number)
@@ -202,7 +209,7 @@ class Keeper:
         with self.lock:
             if saved_clusters.is_grading_lab(self._paths):
                 raise UsageError("halab copies no cluster while it grades a hand-in")
-            known = [one.number for one in saved_clusters.replaced(self._paths)]
+            known = [one.number for one in saved_clusters.list_kept(self._paths)]
             if number not in known and (number or not saved_clusters.has_disks(self._paths)):
                 raise make_unknown_name_error("cluster", str(number), [str(one) for one in known])
             self._require_agreement("halab restore", spare=number)
@@ -216,7 +223,9 @@ class Keeper:
             if done.ok:
                 self._move_in(copy)
                 with suppress(OSError):  # the copy has the same faults
-                    notes = [saved_clusters.drill_note(self._paths, one) for one in (number, 0)]
+                    notes = [
+                        saved_clusters.drill_note_file(self._paths, one) for one in (number, 0)
+                    ]
                     os.link(*notes, follow_symlinks=False)
             remove_tree(copy)
             if not done.ok:
@@ -227,34 +236,34 @@ class Keeper:
     def give_up(self, number: int) -> None:
         """Let this replaced cluster go once the lab needs its place. Raises UsageError."""
         with self.lock:
-            known = [one.number for one in saved_clusters.replaced(self._paths)]
+            known = [one.number for one in saved_clusters.list_kept(self._paths)]
             if number not in known:
                 raise make_unknown_name_error("cluster", str(number), [str(one) for one in known])
-            saved_clusters.given_up(self._paths, number).touch()
+            saved_clusters.given_up_mark(self._paths, number).touch()
 
     def _require_agreement(self, by: str, spare: int = 0) -> None:
-        going = saved_clusters.pushed_out(self._paths, by, spare)
+        going = saved_clusters.list_needing_consent(self._paths, by, spare)
         if going and saved_clusters.has_disks(self._paths):
             names = " and ".join(f"cluster {one.number} of {one.time}" for one in going)
             raise UsageError(
-                f"a lab keeps {MOST} clusters of yours, so keeping the present one would remove "
+                f"a lab keeps {MAX_KEPT} clusters of yours, so keeping the present one would remove "
                 f"{names}; nothing was changed",
                 fix="run this command in a terminal, where halab can ask you",
             )
 
     def _discard_copies(self) -> None:
         """Remove the disks of a reset that was interrupted before it had nodes."""
-        if saved_clusters.copying(self._paths).exists():
+        if saved_clusters.copying_mark(self._paths).exists():
             for node in self._settings.identities:
                 self._engine.remove_disk(node)
-            saved_clusters.copying(self._paths).unlink()
+            saved_clusters.copying_mark(self._paths).unlink()
 
     def _move_in(self, folder: Path) -> None:
         """Give an empty lab the disks and the record in this folder."""
-        saved_clusters.stopped(self._paths).touch()
-        (self._paths.records / CLUSTER).unlink(missing_ok=True)
+        saved_clusters.stopped_mark(self._paths).touch()
+        (self._paths.records / CLUSTER_FILE).unlink(missing_ok=True)
         with suppress(FileNotFoundError):
-            (folder / CLUSTER).rename(self._paths.records / CLUSTER)
+            (folder / CLUSTER_FILE).rename(self._paths.records / CLUSTER_FILE)
         _move_all(folder / "nodes", self._paths.nodes)
 
     def _move_out(self, by: str, chapters: int, spare: int = 0) -> Replaced | None:
@@ -264,35 +273,35 @@ class Keeper:
         if saved_clusters.has_disks(self._paths):
             self.save()
             number = (
-                max((one.number for one in saved_clusters.replaced(self._paths)), default=0) + 1
+                max((one.number for one in saved_clusters.list_kept(self._paths)), default=0) + 1
             )
             now = datetime.now().astimezone().isoformat(sep=" ", timespec="minutes")
-            maker = saved_clusters.maker(self._paths)
-            if not maker and saved_clusters.untouched(self._paths).exists():
+            maker = saved_clusters.read_maker(self._paths)
+            if not maker and saved_clusters.untouched_mark(self._paths).exists():
                 maker = saved_clusters.EARLIER
             kept = Replaced(number=number, by=by, time=now, chapters=chapters, maker=maker)
-            kept.incident = saved_clusters.practice(self._paths).exists()
+            kept.incident = saved_clusters.practice_mark(self._paths).exists()
             self._require_room(spare)
             new = self._new_folder(kept)
             # From here on a crash leaves the record as it is, and the next start boots the disks.
-            saved_clusters.stopped(self._paths).touch()
+            saved_clusters.stopped_mark(self._paths).touch()
             self._unplug()
             folder = new.rename(new.with_name(str(number)))
             _move_all(self._paths.nodes, folder / "nodes")
             self._move_bookmark(0, number)
         with suppress(OSError):
-            saved_clusters.bookmark(self._paths).unlink()
+            saved_clusters.bookmark_file(self._paths).unlink()
         incident_record.abandon(self._paths)
-        saved_clusters.practice(self._paths).unlink(missing_ok=True)
+        saved_clusters.practice_mark(self._paths).unlink(missing_ok=True)
         self.mark("")
         self._fence.remove()
-        saved_clusters.stopped(self._paths).unlink(missing_ok=True)
+        saved_clusters.stopped_mark(self._paths).unlink(missing_ok=True)
         self.save()
         return kept
 
     def _move_bookmark(self, old: int, new: int) -> None:
         """Let the bookmark and a drill's note follow their cluster, without opening them."""
-        for file in (saved_clusters.bookmark, saved_clusters.drill_note):
+        for file in (saved_clusters.bookmark_file, saved_clusters.drill_note_file):
             with suppress(OSError):
                 file(self._paths, new).unlink(missing_ok=True)
                 file(self._paths, old).rename(file(self._paths, new))
@@ -305,7 +314,7 @@ class Keeper:
         """
         top = saved_clusters.replaced_folder(self._paths)
         ours = [one for one in self._removable() if one.maker and one.number != spare]
-        while top.exists() and saved_clusters.size(top) > LARGEST:
+        while top.exists() and saved_clusters.measure_size(top) > LARGEST:
             if ours:
                 remove_tree(top / str(ours.pop(0).number))
             elif saved_clusters.is_grading_lab(self._paths) and not spare:
@@ -322,9 +331,9 @@ class Keeper:
         try:
             folder.mkdir(parents=True)
             (folder / "nodes").mkdir(mode=0o700)
-            write_record(folder / ABOUT, about)
-            if saved := saved_clusters.cluster(self._paths.records):
-                write_record(folder / CLUSTER, saved, mode=0o600)
+            write_record(folder / ABOUT_FILE, about)
+            if saved := saved_clusters.read_cluster(self._paths.records):
+                write_record(folder / CLUSTER_FILE, saved, mode=0o600)
         except (OSError, LabError) as error:
             shutil.rmtree(folder, ignore_errors=True)
             reason = error.one_line if isinstance(error, LabError) else error.strerror
@@ -347,14 +356,16 @@ class Keeper:
     def _drop_oldest(self, new: Replaced, spare: int = 0) -> list[str]:
         """Remove the clusters beyond the limit. A new one pushes out only those of its own kind."""
         kind = [one for one in self._removable() if bool(one.maker) == bool(new.maker)]
-        most, whose = (MOST_OF_HALAB, "that halab made") if new.maker else (MOST, "of yours")
-        unused = saved_clusters.untouched(
+        most, whose = (
+            (MAX_KEPT_OF_HALAB, "that halab made") if new.maker else (MAX_KEPT, "of yours")
+        )
+        unused = saved_clusters.untouched_mark(
             self._paths
         ).exists()  # our notebooks can repeat all of them
         may_go = new.maker or saved_clusters.is_grading_lab(self._paths)
         lines = []
-        for one in saved_clusters.oldest(kind, keep=1 if unused else most, spare=spare):
-            if not (may_go or saved_clusters.given_up(self._paths, one.number).exists()):
+        for one in saved_clusters.select_surplus(kind, keep=1 if unused else most, spare=spare):
+            if not (may_go or saved_clusters.given_up_mark(self._paths, one.number).exists()):
                 continue
             remove_tree(saved_clusters.replaced_folder(self._paths) / str(one.number))
             if not unused:
@@ -365,8 +376,8 @@ class Keeper:
 
     def _removable(self) -> list[Replaced]:
         """The replaced clusters, without the one that comes back after an incident."""
-        own = saved_clusters.before_practice(self._paths)
-        return [one for one in saved_clusters.replaced(self._paths) if one.number != own]
+        own = saved_clusters.find_cluster_before_practice(self._paths)
+        return [one for one in saved_clusters.list_kept(self._paths) if one.number != own]
 
 
 def _is_kept(kept: Replaced) -> str:

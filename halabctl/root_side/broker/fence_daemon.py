@@ -12,7 +12,7 @@ from halab.access.hypervisor import Hypervisor
 from halab.core.command import build_python_command
 from halab.core.timeouts import eventually
 from halab.host.user_ids import BASE
-from halab.lab.fence_config import FOLDER, KEY, SOCKET, STRANGER, fence_virt_conf
+from halab.lab.fence_config import FOLDER, KEY, SOCKET, STRANGER, render_fence_virt_conf
 lazy from halab.host.lab_host import Host
 
 CONF = f"{FOLDER}/fence_virt.conf"
@@ -85,7 +85,7 @@ class FenceDaemon:
     @property
     def config(self) -> str:
         """The text of its fence_virt.conf(5)."""
-        return fence_virt_conf(self.settings)
+        return render_fence_virt_conf(self.settings)
 
     @property
     def running(self) -> bool:

@@ -78,7 +78,7 @@ class Message(NamedTuple):
     @classmethod
     def parse(cls, data: bytes) -> Message:
         """The message in the bytes that follow its length. Raises struct.error."""
-        return cls._make([*struct.unpack(">IIiiIi", data[:24]), data[24:]])
+        return cls._make_or_resume([*struct.unpack(">IIiiIi", data[:24]), data[24:]])
 
     @property
     def is_call(self) -> bool:

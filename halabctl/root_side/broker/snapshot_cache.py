@@ -2,7 +2,7 @@
 
 They lie in the cache, in `FOLDER/NAME.KEY`, where only root reads them. NAME is that of kept
 disks (`halabctl.run.snapshots`), and KEY stands for the settings and the image. They come only
-from labs that nobody has entered (`halab.host.saved_clusters.untouched`). All functions need root.
+from labs that nobody has entered (`halab.host.saved_clusters.untouched_mark`). All functions need root.
 """
 
 import hashlib
@@ -48,14 +48,14 @@ def borrow(host: Host, lender: Host, name: str) -> None:
     """
     kept = lender.paths.snapshots / name
     if kept.exists() and _key(lender) == _key(host) and name not in names(host):
-        saved_clusters.untouched(host.paths).unlink(missing_ok=True)
+        saved_clusters.untouched_mark(host.paths).unlink(missing_ok=True)
         _borrowed(host).mkdir(exist_ok=True)
         (_borrowed(host) / name).symlink_to(kept)
 
 
 def take_over(host: Host, disks: Path) -> None:
     """Move another lab's snapshots into this lab, whose resets then prefer them to the cache's."""
-    saved_clusters.untouched(host.paths).unlink(missing_ok=True)
+    saved_clusters.untouched_mark(host.paths).unlink(missing_ok=True)
     _borrowed(host).mkdir(mode=0o700, exist_ok=True)
     disks.rename(_borrowed(host) / disks.name)
 
@@ -98,7 +98,7 @@ def publish(host: Host) -> None:
 
 
 def _trusted(host: Host) -> bool:
-    return saved_clusters.untouched(host.paths).exists()
+    return saved_clusters.untouched_mark(host.paths).exists()
 
 
 def _made_by_present_code(host: Host) -> list[Path]:
@@ -127,7 +127,7 @@ def _shrink(folder: Path) -> None:
 
     total = 0
     for path in sorted(states, key=worth, reverse=True):
-        size = saved_clusters.size(path)
+        size = saved_clusters.measure_size(path)
         if total + size > LARGEST:
             remove_tree(path)
         else:

@@ -29,9 +29,9 @@ from halab.core.paths import LabPaths
 from halab.core.settings import PREFIX, Identity
 from halab.core.timeouts import SCALE_VARIABLE
 from halab.host import saved_clusters, virsh_address
-from halab.host.lab_host import INSIDE, LIBVIRT_READ_ONLY, Host
+from halab.host.lab_host import INSIDE_VARIABLE, LIBVIRT_READ_ONLY, Host
 from halab.lab import incident_record, predictions
-from halab.lab.disk_files import disk_files
+from halab.lab.disk_files import render_disk_files
 from halab.lab.lab import Lab
 from halabctl.file_trees import remove_tree
 from halabctl.root_side import replays
@@ -128,14 +128,14 @@ class Verbs:
         with self._unplugged(*nodes):
             self._forget_faults()
             if is_empty:
-                saved_clusters.copying(self._settings.paths).touch()
+                saved_clusters.copying_mark(self._settings.paths).touch()
             yield
 
     def _forget_faults(self) -> None:
         """End an incident, and drop a drill's note, because other disks take their place."""
         incident_record.abandon(self._settings.paths)
         with suppress(OSError):
-            saved_clusters.drill_note(self._settings.paths).unlink()
+            saved_clusters.drill_note_file(self._settings.paths).unlink()
 
     # -- make it, power -------------------------------------------------------------------------
 
@@ -183,7 +183,7 @@ class Verbs:
         """Let libvirt know the machine."""
         with self._disks:
             identity = self._node(node)
-            saved_clusters.copying(self._settings.paths).unlink(missing_ok=True)
+            saved_clusters.copying_mark(self._settings.paths).unlink(missing_ok=True)
             self._engine.define(identity)
         self.keeper.save()
 
@@ -208,7 +208,7 @@ class Verbs:
     def power_off(self, node: str) -> None:
         """Cut the power."""
         self._engine.power_off(self._node(node))
-        predictions.power_was_cut(self._settings)
+        predictions.record_power_cut(self._settings)
 
     def suspend(self, node: str) -> None:
         """Stop the node's clock."""
@@ -267,7 +267,7 @@ class Verbs:
             self._engine.restore_disks(str(folder))
             for node in self._nodes.values():
                 key = host_keys[node.name]
-                files = disk_files(self._host, node, key, user_key, configured=False)
+                files = render_disk_files(self._host, node, key, user_key, configured=False)
                 self._engine.replace_files(node, files)
 
     # -- observe --------------------------------------------------------------------------------
@@ -388,8 +388,8 @@ def _offer_libvirt(host: Host, verbs: dict[str, Callable[..., object]]) -> None:
     """Serve the socket of `virsh`, and the one that notebooks take for libvirt's read-only one."""
     settings, record = host.settings, host.record
     nodes = {UUID(node.uuid): node.name for node in settings.identities}
-    sockets = {virsh_address.socket(settings): nodes}
-    if record.two_sides:
+    sockets = {virsh_address.get_socket_path(settings): nodes}
+    if record.has_two_sides:
         sockets[OPEN / Path(LIBVIRT_READ_ONLY).name] = {}
     for path, switched in sockets.items():
         uri = settings.capabilities.libvirt_uri
@@ -402,7 +402,7 @@ def main() -> None:
     paths = LabPaths(Path(sys.argv[1]))
     record, settings = recorded(paths)
     os.environ |= {
-        INSIDE: settings.name,
+        INSIDE_VARIABLE: settings.name,
         SCALE_VARIABLE: str(settings.timeout_scale),
         f"{PREFIX}NAME": settings.name,
         f"{PREFIX}STATE": str(settings.state),

@@ -178,12 +178,12 @@ class Lxc(ContainerDomains, Engine):
         """Check and mount the node's file system, and then the overlay."""
         result = self._run([*self._names(node), ATTACH, MOUNT])
         if result.status == _DAMAGED:
-            raise self._damaged(node, result.stderr)
+            raise self._make_damaged_error(node, result.stderr)
         if result.status == _NO_LOOP_DEVICE:
             why = f"it is intact, but got no loop device ({result.stderr.strip()})"
-            raise self._unusable(node, why, _GET_LOOP_DEVICE)
+            raise self._make_unusable_error(node, why, _GET_LOOP_DEVICE)
         if not result.ok:
-            raise self._unusable(node, result.stderr)
+            raise self._make_unusable_error(node, result.stderr)
 
     def detach_disk(self, node: Identity) -> None:
         """Unmount both, and wait for the kernel: it does so for a killed lab host, too."""
@@ -310,14 +310,14 @@ class Lxc(ContainerDomains, Engine):
 
     def suspend(self, node: Identity) -> None:
         """Freeze all processes of the container."""
-        if cgroups.pure_v2():
+        if cgroups.is_pure_v2():
             self._freeze(node, on=True)
         else:
             self.hypervisor.suspend(node.name)
 
     def resume(self, node: Identity) -> None:
         """Let the processes of a frozen container run on."""
-        if cgroups.pure_v2():
+        if cgroups.is_pure_v2():
             self._freeze(node, on=False)
         else:
             self.hypervisor.resume(node.name)
@@ -325,7 +325,7 @@ class Lxc(ContainerDomains, Engine):
     def state(self, node: Identity) -> NodeState:
         """Return libvirt's state; on pure v2 machines `paused` is what the freezer says."""
         state = self.hypervisor.state(node.name)
-        if state is NodeState.RUNNING and cgroups.pure_v2():
+        if state is NodeState.RUNNING and cgroups.is_pure_v2():
             switch = self.host.run("cat %s/cgroup.freeze", self._group(node)).stdout
             if switch.strip() == "1":
                 return NodeState.PAUSED

@@ -19,7 +19,7 @@ from halab.core.errors import MachineLacks, UsageError
 from halab.core.settings import Identity, Settings
 from halab.core.shell import ThisMachine
 from halab.core.timeouts import seconds
-from halab.lab.engines.ssh import agent, agent_failed
+from halab.lab.engines.ssh import explain_agent_failure, run_fence_agent
 
 #: Debian releases whose corosync and pacemaker the chapters teach: VERSION_CODENAME of
 #: os-release(5) -> number.
@@ -181,9 +181,9 @@ def _check_fence_agent(node: Identity) -> None:
     """The machine has just answered, so its fence agent must report that it is on."""
     if not (node.machine and node.machine.power):
         return
-    done = agent(ThisMachine().run, node, "status")
+    done = run_fence_agent(ThisMachine().run, node, "status")
     if not done.ok:
-        ended, fix = agent_failed(node, done)
+        ended, fix = explain_agent_failure(node, done)
         raise UsageError(
             f"{node.name} ({node.address}) is on, but its fence agent does not say so: {ended}",
             fix=fix,

@@ -19,7 +19,7 @@ from halab.core.command import Result, build_python_command
 from halab.core.errors import LabError
 from halab.core.timeouts import seconds
 from halab.lab.engines.base import Engine
-from halab.lab.engines.domains import MachineDomains, architecture
+from halab.lab.engines.domains import MachineDomains, require_architecture
 from halabctl.root_side.engines import diagnosis, guest_agent
 from halabctl.root_side.images import accelerator
 from halabctl.root_side.images.machine_disk import MachineImage
@@ -62,7 +62,7 @@ class Vm(MachineDomains, Engine):
 
     def prepare(self, golden: Image, build: Callable[..., None]) -> dict[str, object]:
         """Build the machine image and choose the accelerator; return both for the record."""
-        architecture()  # refuse before the long build
+        require_architecture()  # refuse before the long build
         image = MachineImage(golden)
         build(image)
         chosen = accelerator.choose(self.host.settings, image.folder / "vmlinuz")
@@ -119,9 +119,9 @@ class Vm(MachineDomains, Engine):
         disk = self._plain_files(node)
         result = self.host.run(_CHECK, disk["identity"], disk["overlay"], timeout=COPYING)
         if result.status == _DAMAGED:
-            raise self._damaged(node, result.stderr)
+            raise self._make_damaged_error(node, result.stderr)
         if result.status not in (0, _LEAKS):
-            raise self._unusable(node, result.stderr)
+            raise self._make_unusable_error(node, result.stderr)
 
     def _plain_files(self, node: Identity) -> dict[str, str]:
         """Return the `disk`, once root can open its files without following a link.
@@ -130,9 +130,9 @@ class Vm(MachineDomains, Engine):
         disk = self.disk(node)
         result = self.host.run(_PLAIN, self.disks / node.name, disk["identity"], disk["overlay"])
         if result.status == _DAMAGED:
-            raise self._damaged(node, result.stderr)
+            raise self._make_damaged_error(node, result.stderr)
         if not result.ok:
-            raise self._unusable(node, result.stderr)
+            raise self._make_unusable_error(node, result.stderr)
         return disk
 
     def sync_disk(self, node: Identity) -> None:

@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from halab.core.timeouts import eventually
-from halab.host.cgroup_tree import ROOT, folders, hierarchies, pure_v2
+from halab.host.cgroup_tree import ROOT, is_pure_v2, list_folders, list_hierarchies
 from halabctl.root_side.isolation.limits import Limits
 
 V2_CONTROLLERS = ("cpu", "memory", "pids")
@@ -38,7 +38,7 @@ echo {MOST} > "$group/pids.max" && exec {{real}} "$@"
 
 def join(lab: str) -> None:
     """Make the lab's subtree and move the calling process into it."""
-    if pure_v2():
+    if is_pure_v2():
         # A process that starts meanwhile is in the group again, and the kernel then refuses.
         eventually(
             lambda: _delegate(ROOT),
@@ -46,14 +46,14 @@ def join(lab: str) -> None:
             retry=(OSError,),
             what=f"{ROOT} gives its controllers to the lab",
         )
-    for folder in folders(lab):
+    for folder in list_folders(lab):
         make(folder)
         (folder / "cgroup.procs").write_text(str(os.getpid()))
 
 
 def enter(lab: str) -> None:
     """Move the calling process to the daemons of a lab that runs."""
-    for folder in folders(lab):
+    for folder in list_folders(lab):
         leaf = folder / "daemon"  # under v2 (`own`)
         group = leaf if leaf.exists() else folder
         (group / "cgroup.procs").write_text(str(os.getpid()))
@@ -66,7 +66,7 @@ def limit(lab: str, limits: Limits) -> None:
         "memory.limit_in_bytes": limits.memory,  # v1
         "pids.max": limits.processes,
     }
-    for folder in folders(lab):
+    for folder in list_folders(lab):
         for file, value in values.items():
             if (folder / file).exists():
                 (folder / file).write_text(str(value))
@@ -87,8 +87,8 @@ def own(lab: str) -> None:
     So this process goes on in a leaf, before it has a child: later nobody inside could move it.
     """
     os.unshare(0x2000000)  # CLONE_NEWCGROUP, which conda's Python lacks
-    if pure_v2():
-        (folder,) = folders(lab)
+    if is_pure_v2():
+        (folder,) = list_folders(lab)
         leaf = folder / "daemon"
         leaf.mkdir(exist_ok=True)
         (leaf / "cgroup.procs").write_text(str(os.getpid()))
@@ -102,7 +102,7 @@ def remount(limits: Limits) -> None:
     once, one would make it. Where that node cannot finish, because the other's group is in there
     already, libvirt removes both (vircgroup.c, virCgroupMakeGroup).
     """
-    v2, names = pure_v2(), [hierarchy.name for hierarchy in hierarchies()]
+    v2, names = is_pure_v2(), [hierarchy.name for hierarchy in list_hierarchies()]
     _run("umount", "--recursive", "--lazy", str(ROOT))
     if v2:
         _run("mount", "-t", "cgroup2", "cgroup2", str(ROOT))
@@ -142,7 +142,7 @@ def remove(lab: str) -> None:
     Raises OSError while processes are in them. A suspended node dies only when thawed.
     """
     paths = []
-    for folder in folders(lab):
+    for folder in list_folders(lab):
         paths += [Path(path) for path, _, _ in os.walk(folder, topdown=False)]
     for path in paths:
         _thaw(path)

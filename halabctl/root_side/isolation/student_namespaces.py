@@ -9,7 +9,7 @@ from pathlib import Path
 from halab.core.command import build_python_command
 from halab.core.process import Process
 from halab.core.timeouts import eventually
-from halab.host.student_side import IPC, MOUNTS, USER, entrance
+from halab.host.student_side import IPC, MOUNTS, USER, build_entry_prefix
 from halab.host.user_ids import STUDENTS
 from halabctl.root_side.isolation import idmap
 
@@ -50,7 +50,7 @@ def prepare(lab: Path) -> None:
 def command(*argv: str) -> list[str]:
     """The command line that runs `argv` on this side; for root on the machine's side."""
     supervisor = Process.from_pid(1).children[0]
-    return [*entrance(supervisor), *argv]
+    return [*build_entry_prefix(supervisor), *argv]
 
 
 def end_orphans(*, switch: bool) -> None:

@@ -4,7 +4,7 @@ import pytest
 from lxml import etree
 
 from halab.cluster.effective import Monitor, Resource
-from halab.lab.predictions import Registered
+from halab.lab.predictions import RegisteredPrediction
 from halab.our_checks.ch06_drills import _findings
 from halab.our_checks.common.facts import check_monitors
 
@@ -47,5 +47,5 @@ def test_only_an_unusual_on_fail_is_blamed(value):
 
 @pytest.mark.parametrize("seconds", [1, 60, 3634])
 def test_only_a_huge_prediction_is_taken_for_milliseconds(seconds):
-    hint = _findings.explain_prediction(Registered(seconds, 3.63), 5).hint
+    hint = _findings.explain_prediction(RegisteredPrediction(seconds, 3.63), 5).hint
     assert ("milliseconds" in hint) is (seconds == 3634)

@@ -128,7 +128,7 @@ def stopped(tmp_path, monkeypatch):
             cluster_keeper.Keeper, "_connect", lambda _, saved, __: lab.given.append(saved)
         )
         monkeypatch.setattr(
-            cluster_keeper.Keeper, "_seen", lambda _: saved_clusters.cluster(lab.paths.records)
+            cluster_keeper.Keeper, "_seen", lambda _: saved_clusters.read_cluster(lab.paths.records)
         )
         monkeypatch.setattr(cluster_keeper, "Network", lambda host: None)
         fence = SimpleNamespace(remove=lambda: None, start=lab.given.append)
@@ -141,7 +141,7 @@ def stopped(tmp_path, monkeypatch):
 def start(lab):
     """What a new start of the lab host does, and then `halab up`."""
     labs.migrate(lab.engine.host)
-    saved_clusters.stopped(lab.paths).touch()
+    saved_clusters.stopped_mark(lab.paths).touch()
     return lab.keeper.resume()
 
 
@@ -156,8 +156,8 @@ def written(place):
 @pytest.mark.parametrize(("which", "kept"), [("stopped", 1), ("incident", 2)])
 def test_status_says_of_a_stopped_lab_what_797b6cf_said(stopped, which, kept):
     lab = stopped(which)
-    assert saved_clusters.resumable(lab.paths) and saved_clusters.has_work(lab.paths)
-    assert [one.maker for one in saved_clusters.replaced(lab.paths)] == [
+    assert saved_clusters.is_resumable(lab.paths) and saved_clusters.has_work(lab.paths)
+    assert [one.maker for one in saved_clusters.list_kept(lab.paths)] == [
         ""
     ] * kept  # all a student's
     done = halab("status", "--json")
@@ -173,7 +173,7 @@ def test_status_says_of_a_stopped_lab_what_797b6cf_said(stopped, which, kept):
 def test_a_stopped_lab_resumes_with_its_nodes_its_rules_and_its_fence_key(stopped, which):
     lab = stopped(which)
     old = json.loads((lab.paths.records / "cluster.json").read_text())
-    assert old.items() <= saved_clusters.cluster(lab.paths.records).model_dump().items()
+    assert old.items() <= saved_clusters.read_cluster(lab.paths.records).model_dump().items()
     done = start(lab)
     assert (done.nodes, done.notes, done.recorded) == (NODES, [], True)
     assert sorted(lab.engine.running) == NODES and disks(lab.paths.nodes) == written("nodes")
@@ -197,14 +197,14 @@ def test_the_records_of_a_stopped_lab_keep_every_field(stopped):
 
 def test_a_kept_cluster_comes_back_and_the_present_one_is_kept(stopped):
     lab = stopped("stopped")
-    old = saved_clusters.cluster(saved_clusters.replaced_folder(lab.paths) / "1")
+    old = saved_clusters.read_cluster(saved_clusters.replaced_folder(lab.paths) / "1")
     start(lab)
     lab.given.clear()
     lab.keeper.bring_back(1)
     assert lab.keeper.resume().nodes == NODES
     assert disks(lab.paths.nodes) == written("replaced/1/nodes")
     assert lab.given == [old] and old.bridge
-    (kept,) = saved_clusters.replaced(lab.paths)
+    (kept,) = saved_clusters.list_kept(lab.paths)
     lab.keeper.bring_back(kept.number)
     assert disks(lab.paths.nodes) == written("nodes")
 
@@ -212,18 +212,21 @@ def test_a_kept_cluster_comes_back_and_the_present_one_is_kept(stopped):
 def test_an_open_incident_stays_open_and_the_students_cluster_comes_back(stopped):
     lab = stopped("incident")
     start(lab)
-    attempt = incident_record.current(lab.paths)
+    attempt = incident_record.find_open_attempt(lab.paths)
     (old,) = json.loads((lab.paths.records / "incidents.json").read_text())
     assert (attempt.name, attempt.hints) == ("aarhus", 1)
     assert old.items() <= attempt.model_dump(mode="json").items()
-    assert saved_clusters.before_practice(lab.paths) == 2  # its mark `practice` is empty
+    assert (
+        saved_clusters.find_cluster_before_practice(lab.paths) == 2
+    )  # its mark `practice` is empty
     listed = json.loads(halab("incident", "list", "--json").stdout)
     assert [one["name"] for one in listed if one["state"] == "open"] == ["aarhus"]
     lab.keeper.bring_back(2)
     assert lab.keeper.resume().nodes == NODES
     assert disks(lab.paths.nodes) == written("replaced/2/nodes")
     assert (
-        not incident_record.current(lab.paths) and not saved_clusters.practice(lab.paths).exists()
+        not incident_record.find_open_attempt(lab.paths)
+        and not saved_clusters.practice_mark(lab.paths).exists()
     )
     assert disks(saved_clusters.replaced_folder(lab.paths) / "1" / "nodes") == written(
         "replaced/1/nodes"

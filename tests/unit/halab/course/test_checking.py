@@ -21,7 +21,7 @@ GRADE = checking._grade
 def verdicts(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
     """id of a check -> its verdict, as the grader would give them."""
     given: dict[str, str] = {}
-    checking.current().settings.paths.progress.mkdir(parents=True)
+    checking.get_current_lab().settings.paths.progress.mkdir(parents=True)
 
     def grade(chapter: str, exercise: object = None) -> Chapter:
         checks = [
@@ -35,7 +35,7 @@ def verdicts(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
 
 
 def tried(name: str) -> bool:
-    return exercises.has_attempt(name, checking.current().settings)
+    return exercises.has_attempt(name, checking.get_current_lab().settings)
 
 
 def test_an_exercise_that_depends_on_a_broken_one_names_it(verdicts: dict[str, str]) -> None:

@@ -44,7 +44,7 @@ def disk(settings, monkeypatch, tmp_path):
     monkeypatch.setattr(Node, "state", NodeState.RUNNING)
     monkeypatch.setattr(prerequisites, "find_missing", missing)
     monkeypatch.setattr(begin.mutual_ssh, "allow", lambda lab: None)
-    monkeypatch.setattr(begin, "current", lambda *_, **__: Lab(settings))
+    monkeypatch.setattr(begin, "get_current_lab", lambda *_, **__: Lab(settings))
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.01")
     write(CIB, '<primitive id="ClusterIP"/>')
     return write

@@ -33,7 +33,7 @@ def cell(one, notebook):
 @pytest.fixture
 def lab(settings, monkeypatch):
     settings.paths.progress.mkdir(parents=True)
-    monkeypatch.setattr(checking, "current", lambda: Lab(settings))
+    monkeypatch.setattr(checking, "get_current_lab", lambda: Lab(settings))
     return Lab(settings)
 
 

@@ -33,7 +33,7 @@ def looked(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> list[int]:
         prerequisites, "make_prerequisite", lambda one: results[int(one.name[:2]) - 1]
     )
     monkeypatch.setattr(begin.mutual_ssh, "allow", lambda lab: None)
-    monkeypatch.setattr(begin, "current", lambda *_, **__: Lab(settings))
+    monkeypatch.setattr(begin, "get_current_lab", lambda *_, **__: Lab(settings))
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.01")
     return found
 
@@ -70,7 +70,9 @@ def test_a_line_says_that_emulated_machines_are_slow(
     told: bool,
 ) -> None:
     monkeypatch.setattr(
-        begin, "current", lambda *_, **__: Lab(settings.model_copy(update={"engine": engine}))
+        begin,
+        "get_current_lab",
+        lambda *_, **__: Lab(settings.model_copy(update={"engine": engine})),
     )
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", scale)
     begin.begin("03-pacemaker")

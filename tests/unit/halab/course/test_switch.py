@@ -68,8 +68,8 @@ def keep(lab, number, mark):
     about = saved_clusters.Replaced(
         number=number, by="halab reset", time=f"day {number}", chapters=7
     )
-    write_record(folder / saved_clusters.ABOUT, about)
-    write_record(saved_clusters.bookmark(paths, number), mark)
+    write_record(folder / saved_clusters.ABOUT_FILE, about)
+    write_record(saved_clusters.bookmark_file(paths, number), mark)
 
 
 def test_it_says_whose_cluster_the_lab_has_and_which_one_comes(opens):
@@ -112,9 +112,9 @@ def test_a_late_answer_is_about_a_cluster_that_has_gone_so_halab_asks_again(lab,
 
 def test_an_interrupted_switch_is_completed(lab, opens):
     paths = lab.settings.paths
-    saved_clusters.stopped(paths).touch()
+    saved_clusters.stopped_mark(paths).touch()
     assert opens(ELEVEN, "").ran == ["up --empty"]
-    saved_clusters.stopped(paths).unlink()
+    saved_clusters.stopped_mark(paths).unlink()
     bookmarks.forget(paths)
     saved_clusters.maker_mark(paths).write_text("reset")
     done = opens(ELEVEN, "yes")
@@ -142,7 +142,7 @@ def test_a_full_lab_names_the_cluster_that_goes_and_spares_its_source(lab, opens
 def test_an_incidents_cluster_fits_only_the_chapter_on_incidents(lab, opens, chapter, command):
     keep(lab, 1, Bookmark(chapter=ELEVEN, cell="11-14"))
     keep(lab, 2, Bookmark(chapter="05-apache"))
-    saved_clusters.practice(lab.settings.paths).write_text("2")
+    saved_clusters.practice_mark(lab.settings.paths).write_text("2")
     assert in_the_way(lab, chapter) == "the cluster of an incident"
     assert opens(chapter, "yes").ran == [command]
     assert not in_the_way(lab, "08-incidents")
@@ -166,7 +166,7 @@ def test_only_the_chapters_own_cluster_lowers_its_points(
         return Report(schema=1, lab=LAB, chapters=[Chapter(name=SIXTEEN, checks=[check])])
 
     bookmarks.write(lab.settings.paths, mark)
-    monkeypatch.setattr(checking, "current", lambda: lab)
+    monkeypatch.setattr(checking, "get_current_lab", lambda: lab)
     monkeypatch.setattr(checking.client, "grade", lambda _, path, only: report(points).keep(path))
     report(12).save(path := tmp_path / "report.json")
     shown, note = checking._grade_and_save(path, outlines.read(SIXTEEN), None)
@@ -188,7 +188,7 @@ def test_a_chapter_that_our_solutions_have_done_earns_nothing(
     check = Check(id="a", title="a", verdict="passed", points=28, max_points=28)
     report = Report(schema=1, lab=LAB, chapters=[Chapter(name="05-apache", checks=[check])])
     bookmarks.write(lab.settings.paths, mark)
-    monkeypatch.setattr(checking, "current", lambda: lab)
+    monkeypatch.setattr(checking, "get_current_lab", lambda: lab)
     monkeypatch.setattr(checking.client, "grade", lambda _, path, only: report.keep(path))
     _, note = checking._grade_and_save(path := tmp_path / "report.json", outlines.read("05"), None)
     assert path.exists() == counts and ("earns you no points" in note) != counts
@@ -233,7 +233,7 @@ def test_a_finished_reset_leads_to_its_own_chapter(lab):
 
 
 def test_a_cluster_whose_boot_was_stopped_leads_to_the_first_cell(lab):
-    saved_clusters.stopped(lab.settings.paths).touch()
+    saved_clusters.stopped_mark(lab.settings.paths).touch()
     assert in_the_way(lab, ELEVEN).endswith("which has not booted yet")
 
 
@@ -263,7 +263,7 @@ def test_only_a_failure_on_a_whole_cluster_takes_progress_away(
 ):
     bookmarks.write(lab.settings.paths, Bookmark(chapter=FOUR))
     monkeypatch.setattr(Node, "state", state)
-    monkeypatch.setattr(checking, "current", lambda: lab)
+    monkeypatch.setattr(checking, "get_current_lab", lambda: lab)
     monkeypatch.setattr(checking.client, "grade", lambda _, path, only: four(verdict).keep(path))
     four("passed").save(tmp_path / f"{passed_in}.json")
     exercise = None if checked == FOUR else exercises.find("stickiness")

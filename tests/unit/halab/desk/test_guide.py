@@ -105,7 +105,7 @@ def test_going_back_asks_and_the_default_is_no(student, cell):
 
 
 def test_a_cluster_without_a_bookmark_is_looked_at(student):
-    saved_clusters.bookmark(student.paths).write_text("{damaged")
+    saved_clusters.bookmark_file(student.paths).write_text("{damaged")
     student.opens(TWO)
     assert not student.runs("02-18") and "chapter 03" in student.told
 

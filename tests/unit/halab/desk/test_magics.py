@@ -102,7 +102,7 @@ def test_an_interrupt_ends_a_cell_on_the_lab_host_with_all_its_processes(
         return run_here("sh", "-c", quote(command, *args), timeout=0.5, input=input)
 
     monkeypatch.setattr(lab.host, "run", run)
-    monkeypatch.setattr(magics, "current", lambda: lab)
+    monkeypatch.setattr(magics, "get_current_lab", lambda: lab)
     survived = tmp_path / "survived"
     with pytest.raises(DeadlinePassed):
         magics.LabMagics(None).host("", f"sleep 20 && touch {survived}")

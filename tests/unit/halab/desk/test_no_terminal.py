@@ -97,7 +97,7 @@ def test_a_program_on_the_lab_host_that_reads_keys_from_its_output_is_ended(sett
 @pytest.mark.skipif(not shutil.which("vi"), reason="needs vi")
 def test_an_editor_leaves_the_console_free_and_the_shell_its_state(settings, monkeypatch, capsys):
     lab = Lab(settings)
-    monkeypatch.setattr(magics, "current", lambda: lab)
+    monkeypatch.setattr(magics, "get_current_lab", lambda: lab)
     monkeypatch.setattr(type(lab.nodes[0]), "console", lambda n: Console(n.name, connection()))
     magics.LabMagics(None).console("pacemaker01", "cd /etc\nA=1\nvi x || true\necho $PWD $A")
     printed = capsys.readouterr().out

@@ -68,7 +68,7 @@ def cells(settings, monkeypatch, tmp_path):
     settings.paths.keys.mkdir(parents=True, exist_ok=True)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(Ssh, "open_channel", lambda ssh, deadline: Channel(ssh.node.name))
-    monkeypatch.setattr(magics, "current", lambda: lab)
+    monkeypatch.setattr(magics, "get_current_lab", lambda: lab)
     monkeypatch.setattr(_node_cells, "list_running", lambda lab: lab.nodes)
     monkeypatch.setattr(_node_cells, "_is_installing", lambda node, limit: False)
     monkeypatch.setattr(

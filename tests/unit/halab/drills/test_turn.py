@@ -37,7 +37,7 @@ def done(lab, monkeypatch):
     monkeypatch.setattr(node_repair, "reachable", lambda lab: ())
     monkeypatch.setattr(node_repair, "healthy", lambda *_: [])
     monkeypatch.setattr(node_repair, "repair", lambda node: found.append(f"repair {node.name}"))
-    monkeypatch.setattr(packet_filter, "tables", lambda host: ["halab_fault_partition"])
+    monkeypatch.setattr(packet_filter, "list_tables", lambda host: ["halab_fault_partition"])
     monkeypatch.setattr(lab.host, "run", lambda *words: found.append(quote(*words)))
     return found
 
@@ -97,7 +97,7 @@ def test_the_next_command_takes_back_only_what_a_killed_drill_owes(lab, done, mo
     killed_drill(lab)
     assert lab_lock.leftover(lab.settings.paths) == "a drill"
     tables = ["halab_fault_partition", "halab_fault_1234"]
-    monkeypatch.setattr(packet_filter, "tables", lambda host: tables)
+    monkeypatch.setattr(packet_filter, "list_tables", lambda host: tables)
     lab_lock.catch_up(lab)
     assert done == ["nft delete table netdev halab_fault_1234", "repair pacemaker02", "unban 'a b'"]
     assert "a drill did not end in order" in capsys.readouterr().err
@@ -119,7 +119,7 @@ def test_a_drill_in_progress_keeps_its_fault(lab, done):
 
 def test_a_stopped_cluster_keeps_its_note(lab, done):
     killed_drill(lab)
-    saved_clusters.stopped(lab.settings.paths).touch()
+    saved_clusters.stopped_mark(lab.settings.paths).touch()
     lab_lock.catch_up(lab)
     assert not done and lab_lock.leftover(lab.settings.paths)
 
@@ -128,7 +128,7 @@ def test_a_cluster_that_does_not_recover_blocks_no_command(lab, monkeypatch, cap
     def fail(lab):
         raise LabError("a node stays off")
 
-    write_record(saved_clusters.drill_note(lab.settings.paths), DrillNote(by="a check"))
+    write_record(saved_clusters.drill_note_file(lab.settings.paths), DrillNote(by="a check"))
     monkeypatch.setattr(lab_lock, "undo_drill", fail)
     with lock_lab(lab, "a reset"):
         assert "has not recovered: a node stays off" in capsys.readouterr().err
@@ -159,13 +159,15 @@ finally:
 
 def test_root_acts_only_on_the_names_of_nodes_in_a_note(lab, done):
     owed = [("eth0", drill_notes.REPAIR), ("pacemaker02", drill_notes.REPAIR)]
-    write_record(saved_clusters.drill_note(lab.settings.paths), DrillNote(by="a check", owed=owed))
+    write_record(
+        saved_clusters.drill_note_file(lab.settings.paths), DrillNote(by="a check", owed=owed)
+    )
     lab_lock.catch_up(lab)
     assert [one for one in done if "tc " in one] == ["tc qdisc del dev pacemaker02 root netem"]
 
 
 def test_a_command_waits_for_an_incidents_check_and_keeps_stdout_clean(lab, capsys):
-    check = lock_or_refuse(incident_record.at_work(lab.settings.paths), "")
+    check = lock_or_refuse(incident_record.work_lock(lab.settings.paths), "")
     check.__enter__()
     threading.Timer(0.5, check.__exit__, (None, None, None)).start()
     with lock_lab(lab, "`halab drill`"):

@@ -48,4 +48,4 @@ def test_any_settings_in_a_record_are_settings_or_an_error(name: str, value: obj
     record = RECORD.model_copy(update={"settings": RECORD.settings | {name: value}})
     with suppress(HalabError):
         record.load_settings()
-    assert record.two_sides in (True, False)
+    assert record.has_two_sides in (True, False)

@@ -26,8 +26,8 @@ from halab.core.settings import Settings, load
 from halab.core.timeouts import eventually
 from halab.host import cgroup_tree
 from halab.host.host_record import REVISION
-from halab.host.lab_host import INSIDE, Host
-from halab.lab.lab import Lab, current
+from halab.host.lab_host import INSIDE_VARIABLE, Host
+from halab.lab.lab import Lab, get_current_lab
 from halabctl.cli import lab_host_entry
 from halabctl.migrations import labs
 from halabctl.root_side import ending, lending
@@ -49,7 +49,9 @@ def holder(
     wait = [sys.executable, "-c", "import sys; sys.stdin.read()", "halabctl.root_side.supervisor"]
     group = tmp_path / "group"
     (group / "daemon").mkdir(parents=True)
-    monkeypatch.setattr(cgroup_tree, "folders", lambda lab: [group, tmp_path / "no-such-group"])
+    monkeypatch.setattr(
+        cgroup_tree, "list_folders", lambda lab: [group, tmp_path / "no-such-group"]
+    )
     with ExitStack() as stack:
         pids = [2**22 + 1]
         for arguments in (["hold"], [str(settings.folder)], [str(tmp_path / settings.name)]):
@@ -185,7 +187,7 @@ def test_a_damaged_record_of_a_lab_host_that_runs_is_named_with_the_way_out(
     assert not isinstance(told.value, HostDown)
     if name == "process":
         with pytest.raises(LabError, match="halab stop"):
-            host.command_inside("true")
+            host.build_command_inside("true")
         assert repr(host) == "<lab host halab: damaged>"
 
 
@@ -202,7 +204,7 @@ def test_a_lab_that_an_older_halab_runs_gets_one_message_until_it_has_stopped(
     labs.migrate(host)
     message = r"older version(?s:.*)`halab stop` and then `halab up`"
     with pytest.raises(LabError, match=message):
-        host.command_inside("true")
+        host.build_command_inside("true")
     with pytest.raises(LabError, match=message):
         lab_host_entry.start_host(host)
     assert Lab(settings).status().items() >= {"running": True, "outdated": True}.items()
@@ -217,7 +219,7 @@ def test_a_kernel_in_a_lab_of_an_older_halab_gets_that_message_too(about, settin
     monkeypatch.setattr(Host, "inside", True)
     settings.paths.host_record.write_text(json.dumps(about | {"revision": REVISION - 1}))
     with pytest.raises(LabError, match="older version"):
-        current()
+        get_current_lab()
 
 
 def old(settings: Settings, about: dict, process: Process) -> None:
@@ -255,7 +257,7 @@ def test_a_lab_host_is_ended_whatever_its_records_say(
         old(settings, about, holder)
     if version == "no record":
         shutil.rmtree(settings.folder)
-    others = cgroup_tree.processes("halab") - {holder.pid}
+    others = cgroup_tree.list_pids("halab") - {holder.pid}
     ending.remove(Host(settings))
     assert not holder.alive and not settings.folder.exists()
     assert sorted(pid for pid in others if psutil.pid_exists(pid)) == sorted(others)[:2]
@@ -265,7 +267,7 @@ def test_the_oldest_process_with_the_labs_folder_is_the_holder(
     settings: Settings, holder: Process
 ) -> None:
     assert Host(settings).find_holder() == holder
-    group = cgroup_tree.folders("halab")[0]
+    group = cgroup_tree.list_folders("halab")[0]
     eventually(lambda: holder.age > 0.05, within=10)
     argv = [sys.executable, "-c", "import sys; sys.stdin.read()", str(settings.folder)]
     with subprocess.Popen(argv, stdin=subprocess.PIPE) as younger:
@@ -309,13 +311,13 @@ def test_a_process_that_is_gone_or_was_never_recorded_is_none(settings: Settings
 
 def test_without_a_lab_host_nothing_runs_inside(settings: Settings) -> None:
     with pytest.raises(HostDown, match=r"lab halab is not running(?s:.*)halab up"):
-        Host(settings).command_inside("true")
+        Host(settings).build_command_inside("true")
 
 
 @pytest.fixture
 def runs(about: dict, monkeypatch: pytest.MonkeyPatch) -> dict:
     """The record of a lab host whose first process is 77 and whose supervisor is 78."""
-    monkeypatch.setattr(Host, "_first", SimpleNamespace(pid=77, children=[78]))
+    monkeypatch.setattr(Host, "_has_observed", SimpleNamespace(pid=77, children=[78]))
     return about
 
 
@@ -323,7 +325,7 @@ def runs(about: dict, monkeypatch: pytest.MonkeyPatch) -> dict:
 def command(runs: dict) -> list[str]:
     """The command line that would run `true` inside a lab host with settings from halab.toml."""
     Path("halab.toml").write_text("timeout_scale = 3.0\n")
-    return Host(load()).command_inside("true", "-x")
+    return Host(load()).build_command_inside("true", "-x")
 
 
 def test_a_command_inside_enters_the_first_process_and_comes_last(command: list[str]) -> None:
@@ -343,7 +345,7 @@ def test_a_command_inside_gets_no_secrets_of_the_caller(
 ) -> None:
     monkeypatch.setenv("GITHUB_TOKEN", "a secret")
     monkeypatch.setenv("LANG", "de_DE.UTF-8")
-    command = Host(settings).command_inside("true")
+    command = Host(settings).build_command_inside("true")
     assert command[:2] == ["env", "--ignore-environment"]
     assert "LANG=de_DE.UTF-8" in command
     assert not any("a secret" in word for word in command)
@@ -351,7 +353,7 @@ def test_a_command_inside_gets_no_secrets_of_the_caller(
 
 def test_not_even_root_gets_the_callers_proxy_inside(runs, settings, monkeypatch):
     monkeypatch.setenv("HTTPS_PROXY", "http://ada:secret@127.0.0.1:3128")
-    command = Host(settings).command_inside("printenv", as_root=True)
+    command = Host(settings).build_command_inside("printenv", as_root=True)
     inside = subprocess.check_output(command[command.index("env") :], text=True)
     assert "HALAB_INSIDE" in inside and "ada:secret" not in inside
 
@@ -385,7 +387,7 @@ def test_notebooks_get_no_folder_with_something_that_halab_runs(
 
 def test_root_enters_the_machines_side(runs: dict, settings: Settings) -> None:
     settings.paths.host_record.write_text(json.dumps(runs | {"uid": 1000}))
-    command = Host(settings).command_inside("true", as_root=True)
+    command = Host(settings).build_command_inside("true", as_root=True)
     assert {"--mount", "--ipc", "--net"} < set(command)
     assert not [word for word in command if word.startswith(("--user", "--reuid", "LIBVIRT"))]
     assert f"HOME={pwd.getpwuid(0).pw_dir}" in command
@@ -395,7 +397,7 @@ def test_a_command_inside_knows_where_it_is_and_the_settings_of_halab_toml(
     command: list[str],
 ) -> None:
     told = dict(word.split("=", 1) for word in command if word.startswith("HALAB_"))
-    assert told[INSIDE] == told["HALAB_NAME"] == "halab"
+    assert told[INSIDE_VARIABLE] == told["HALAB_NAME"] == "halab"
     assert told["HALAB_STATE"] == os.environ["HALAB_STATE"]
     assert told["HALAB_TIMEOUT_SCALE"] == "3.0"
 
@@ -412,7 +414,7 @@ def test_a_command_inside_keeps_the_working_directory_where_the_side_has_it(
 def test_a_process_elsewhere_is_not_inside_whatever_its_environment_says(
     settings: Settings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv(INSIDE, "another")
+    monkeypatch.setenv(INSIDE_VARIABLE, "another")
     assert not Host(settings).inside
 
 
@@ -435,14 +437,17 @@ def test_two_commands_that_change_a_lab_go_one_after_the_other(settings: Setting
 def test_nodes_ask_the_name_server_outside_or_that_of_this_machine(
     about: dict, settings: Settings
 ) -> None:
-    assert (Host(settings).nameserver, Host(settings).survives) == (settings.outside_address, False)
+    assert (Host(settings).nameserver, Host(settings).nodes_outlive_it) == (
+        settings.outside_address,
+        False,
+    )
     given = about["settings"] | {"engine": "vm", "host": "system"}
     for known, asked in (("10.0.0.53", "10.0.0.53"), (None, settings.outside_address)):
         settings.paths.host_record.write_text(
             json.dumps(about | {"settings": given, "nameserver": known})
         )
         assert Host(load(engine="vm", host="system")).nameserver == asked
-        assert Host(settings).survives  # whatever the settings of who asks
+        assert Host(settings).nodes_outlive_it  # whatever the settings of who asks
 
 
 def test_a_first_process_that_nobody_reaps_has_ended_too(settings: Settings) -> None:

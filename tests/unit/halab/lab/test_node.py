@@ -7,7 +7,7 @@ import pytest
 from halab.core.command import Result
 from halab.core.errors import LabError, UsageError
 from halab.core.settings import Settings
-from halab.lab.disk_files import disk_files
+from halab.lab.disk_files import render_disk_files
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halabctl.root_side.engines.lxc import Lxc
@@ -34,7 +34,7 @@ def test_a_disk_always_has_keys_and_package_source_and_the_identity_only_when_as
     lab: Lab,
 ) -> None:
     bare, configured = (
-        disk_files(lab.host, lab[1].identity, "HOST", "USER", configured=configured)
+        render_disk_files(lab.host, lab[1].identity, "HOST", "USER", configured=configured)
         for configured in (False, True)
     )
     keys = {"/etc/ssh/ssh_host_ed25519_key", "/root/.ssh/authorized_keys"}

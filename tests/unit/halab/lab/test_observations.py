@@ -9,7 +9,14 @@ import pytest
 from halab.access.addresses import Sight
 from halab.core.errors import LabError
 from halab.core.timeouts import eventually
-from halab.lab.observations import Double, Observation, Observer, doubles, parse_observation, pause
+from halab.lab.observations import (
+    Double,
+    Observation,
+    Observer,
+    find_doubles,
+    find_longest_pause,
+    parse_observation,
+)
 
 A, B = "pacemaker01", "pacemaker02"
 
@@ -46,7 +53,9 @@ def test_another_line_is_an_error(line: str) -> None:
 
 def test_one_holder_after_another_is_no_double() -> None:
     assert (
-        doubles([observed(0, True, False), observed(1, False, False), observed(2, False, True)])
+        find_doubles(
+            [observed(0, True, False), observed(1, False, False), observed(2, False, True)]
+        )
         == []
     )
 
@@ -58,7 +67,7 @@ def test_a_double_lasts_to_the_first_look_without_it() -> None:
         observed(2, True, True),
         observed(3, False, True),
     ]
-    assert doubles(seen) == [Double(1, 3, (A, B))]
+    assert find_doubles(seen) == [Double(1, 3, (A, B))]
 
 
 def test_two_doubles_are_two() -> None:
@@ -68,27 +77,31 @@ def test_two_doubles_are_two() -> None:
         observed(2, True, True),
         observed(3, True, False),
     ]
-    assert doubles(seen) == [Double(0, 1, (A, B)), Double(2, 3, (A, B))]
+    assert find_doubles(seen) == [Double(0, 1, (A, B)), Double(2, 3, (A, B))]
 
 
 def test_a_double_in_the_last_look_is_told_though_it_has_no_length_yet() -> None:
-    assert doubles([observed(0, True, False), observed(1, True, True)]) == [Double(1, 1, (A, B))]
+    assert find_doubles([observed(0, True, False), observed(1, True, True)]) == [
+        Double(1, 1, (A, B))
+    ]
 
 
 def test_a_node_that_cannot_be_seen_is_not_counted_as_a_holder() -> None:
-    assert doubles([observed(0, True, None), observed(1, True, None)]) == []
+    assert find_doubles([observed(0, True, None), observed(1, True, None)]) == []
 
 
 def test_without_looks_there_is_no_double() -> None:
-    assert doubles([]) == []
+    assert find_doubles([]) == []
 
 
 def test_what_is_shorter_than_the_longest_pause_can_go_unseen() -> None:
     assert (
-        pause([observed(0, True, False), observed(0.1, True, False), observed(1.1, True, False)])
+        find_longest_pause(
+            [observed(0, True, False), observed(0.1, True, False), observed(1.1, True, False)]
+        )
         == 1.0
     )
-    assert pause([observed(0, True, False)]) == 0
+    assert find_longest_pause([observed(0, True, False)]) == 0
 
 
 class Engine:

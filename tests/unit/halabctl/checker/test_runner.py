@@ -25,7 +25,7 @@ from halab.course.checking import FellShort
 from halab.drills import drill_undo, lab_lock
 from halab.grading import checked_chapters
 from halab.grading.report import Check, Report
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 from halabctl.checker import runner
 from halabctl.code_folders import PACKAGES
 from tests.needs import needs_mounts
@@ -648,7 +648,7 @@ def test_faults_go_after_a_checker_that_did_not_end_in_order(
 @pytest.mark.usefixtures("no_cluster")
 def test_only_one_run_may_break_the_cluster(write: Write, path: Path, tmp_path: Path) -> None:
     write("def test_it(): assert __name__\n", "test_06_drills")
-    lab = current()
+    lab = get_current_lab()
     with (
         lock_or_refuse(lab.settings.paths.drill_lock, "a drill"),
         pytest.raises(UsageError, match="already in progress"),
@@ -665,7 +665,7 @@ def test_a_check_may_run_a_drill_while_its_notebook_holds_the_lab(write: Write, 
         imports + "def test_it():\n    with lock_lab(current(), 'a drill'): pass\n",
         "test_06_drills",
     )
-    with lab_lock.lock_lab(current(), "a notebook's check"):
+    with lab_lock.lock_lab(get_current_lab(), "a notebook's check"):
         del os.environ[lab_lock.TURN]  # the broker starts the checker
         assert runner.run(["06-drills"], path).chapter("06-drills").exit_code == 0
 

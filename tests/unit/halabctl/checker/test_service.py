@@ -41,7 +41,7 @@ service.main()
 @pytest.fixture
 def notebook(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[Answer]]:
     """A notebook on the student's side; the broker gives it the answers in this list."""
-    monkeypatch.setattr(student_side, "here", lambda: True)
+    monkeypatch.setattr(student_side, "is_here", lambda: True)
     answers: list[Answer] = []
 
     def check(chapters: list[str], only: list[str]) -> Program:

@@ -65,7 +65,7 @@ def test_an_unknown_fault_is_refused_without_a_lab() -> None:
 
 
 def test_a_drill_names_what_it_needs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(drill_command, "current", lambda: inside_of(tmp_path))
+    monkeypatch.setattr(drill_command, "get_current_lab", lambda: inside_of(tmp_path))
     monkeypatch.setattr(prerequisites, "count_finished_chapters", lambda lab: 4)
     LabPaths(tmp_path).locks.mkdir()
     done = halab("drill", "power-cut")
@@ -76,7 +76,7 @@ def test_a_drill_names_what_it_needs(tmp_path: Path, monkeypatch: pytest.MonkeyP
 def test_fencing_is_demanded_before_anything_is_broken(tmp_path, monkeypatch):
     from halab.drills import drill
 
-    monkeypatch.setattr(drill_command, "current", lambda: inside_of(tmp_path))
+    monkeypatch.setattr(drill_command, "get_current_lab", lambda: inside_of(tmp_path))
     monkeypatch.setattr(drill, "is_fencing_enabled", lambda lab: False)
     done = halab("drill", "power-cut", "--fencing")
     assert done.exit_code == UsageError.exit_code and "fencing is off" in done.output
@@ -105,7 +105,7 @@ def checked(about: dict, chapters: None, tmp_path: Path, monkeypatch: pytest.Mon
     """A lab that is entered, with two checks in chapter 02; the folder for what is written."""
     (tmp_path / "test_02_corosync.py").write_text(CHECKS)
     monkeypatch.setenv("PYTHONPATH", str(Path(main.__file__).parent.parent.parent))
-    monkeypatch.setattr(course_commands, "current", lambda: inside_of(tmp_path))
+    monkeypatch.setattr(course_commands, "get_current_lab", lambda: inside_of(tmp_path))
     (tmp_path / "out").mkdir()
     return tmp_path / "out"
 
@@ -113,7 +113,9 @@ def checked(about: dict, chapters: None, tmp_path: Path, monkeypatch: pytest.Mon
 @pytest.fixture
 def unchecked(checked: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The same, where no check may run."""
-    monkeypatch.setattr(course_commands, "current", lambda: pytest.fail("looked for the lab"))
+    monkeypatch.setattr(
+        course_commands, "get_current_lab", lambda: pytest.fail("looked for the lab")
+    )
     monkeypatch.setattr(runner, "run", lambda *_, **__: pytest.fail("ran checks"))
     return checked
 

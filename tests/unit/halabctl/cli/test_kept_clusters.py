@@ -25,7 +25,7 @@ from halab.host.host_record import HostRecord
 from halab.host.lab_host import Host
 from halab.host.network import Network
 from halab.lab import incident_record as record
-from halab.lab.lab import Lab, current
+from halab.lab.lab import Lab, get_current_lab
 from halab.lab.node import Node
 from halabctl.cli import course_commands, incident_commands
 from halabctl.migrations import labs
@@ -65,7 +65,7 @@ def ok(*argv):
 @pytest.fixture
 def served_engine(inside, settings, tmp_path, monkeypatch):
     """The nodes of a lab that somebody has entered, with a cluster of the student's."""
-    lab = current()
+    lab = get_current_lab()
     engine = Engine(lab.host)
 
     def chapter(run, name, kernel, halfway):
@@ -83,7 +83,7 @@ def served_engine(inside, settings, tmp_path, monkeypatch):
         return 0
 
     def ask(lab, action, name="", seed=0):
-        assert saved_clusters.practice(settings.paths).exists()
+        assert saved_clusters.practice_mark(settings.paths).exists()
         return {"incident": "aarhus", "is_solved": True} if action == "check" else action
 
     engine.during = lambda chapter: None
@@ -144,7 +144,7 @@ def engine(served_engine, monkeypatch):
 def kept(engine):
     """What the kept clusters have on their first disk, the oldest first."""
     top = saved_clusters.replaced_folder(engine.host.paths)
-    numbers = [one.number for one in saved_clusters.replaced(engine.host.paths)]
+    numbers = [one.number for one in saved_clusters.list_kept(engine.host.paths)]
     return [(top / f"{number}/nodes/pacemaker01").read_text() for number in numbers]
 
 
@@ -164,7 +164,7 @@ def test_a_run_sets_only_the_cluster_aside_that_it_found(engine, first):
 
 @pytest.mark.parametrize("first", lengthy_except(["03", "14"], "03"))
 def test_a_run_from_a_later_chapter_makes_its_start_in_a_lab_without_nodes(engine, first):
-    current().down()
+    get_current_lab().down()
     ok("run", "--from", first, "--to", first)
     assert disks(engine) == ["ours"] * 3
 
@@ -176,9 +176,9 @@ def test_a_run_from_a_later_chapter_goes_on_with_the_labs_cluster(engine):
 
 def test_a_students_notebooks_never_get_our_solutions(engine, tmp_path):
     (tmp_path / "03-pacemaker.ipynb").touch()
-    current().down()
+    get_current_lab().down()
     ok("run", "--from", "03", "--to", "03", "--notebooks", str(tmp_path))
-    assert clusters.is_empty(current())
+    assert clusters.is_empty(get_current_lab())
 
 
 @pytest.mark.lengthy
@@ -290,12 +290,12 @@ def test_a_chapter_that_was_done_on_an_incidents_cluster_stays(engine, capsys, t
 
 def test_chapter_08_keeps_the_incident_that_it_ends(engine, monkeypatch):
     ok("incident", "start", "aarhus")
-    with record.changing(engine.host.paths) as found:
+    with record.edit_attempts(engine.host.paths) as found:
         found.append(record.Attempt(name="aarhus", seed=1, started=0))
     build(engine, "half repaired")
     monkeypatch.setattr(incident, "_run", lambda *words: ok("incident", *words))
     manifests.import_course_module(CHECKS / "ch08_incidents/chapter_08.py").begin(
-        current(), "nantes", 3
+        get_current_lab(), "nantes", 3
     )
     assert kept(engine) == ["mine", "half repaired"]
     ok("incident", "leave")
@@ -329,7 +329,7 @@ def test_the_first_incident_runs_the_chapters_and_stays_an_incident(engine, monk
 def test_an_incident_of_halab_0_2_ends_with_both_clusters(engine):
     """Its mark has no number, and nothing says who has worked in its cluster."""
     ok("incident", "start", "aarhus")
-    saved_clusters.practice(engine.host.paths).write_text("")
+    saved_clusters.practice_mark(engine.host.paths).write_text("")
     (engine.host.paths.records / "maker").unlink()
     labs.migrate(engine.host)
     build(engine, "chapter 10")
@@ -351,7 +351,7 @@ def test_status_names_an_incident_and_whose_clusters_are_kept(engine, monkeypatc
 
 
 def test_a_program_that_resets_keeps_the_cluster_too(engine):
-    reset.reset_to(current(), "06", print)
+    reset.reset_to(get_current_lab(), "06", print)
     assert kept(engine) == ["mine"]
 
 
@@ -382,7 +382,7 @@ def test_no_cluster_is_exchanged_during_a_drill(engine, monkeypatch):
 def test_halabs_clusters_give_way_when_the_copies_get_too_large(engine, monkeypatch):
     ok("run", "--to", "01")
     ok("run", "--to", "01")
-    monkeypatch.setattr(saved_clusters, "size", lambda top: len(kept(engine)) * 6 * 10**9)
+    monkeypatch.setattr(saved_clusters, "measure_size", lambda top: len(kept(engine)) * 6 * 10**9)
     work(engine, "more")
     ok("run", "--to", "01")
     assert kept(engine) == ["mine", "more"]
@@ -495,10 +495,10 @@ def test_the_copies_of_a_killed_reset_never_become_a_students_cluster(engine, re
     ok("down")
     engine.kept_disks = lambda: [name]
     engine.restore_disks = lambda name: (paths.nodes / "pacemaker01").write_text("half")
-    clusters.make_broker_client(current()).ask("restore_disks", name=name)
+    clusters.make_broker_client(get_current_lab()).ask("restore_disks", name=name)
     if restarts:
-        saved_clusters.stopped(paths).touch()
-        clusters.make_broker_client(current()).ask("resume_cluster", dict)
+        saved_clusters.stopped_mark(paths).touch()
+        clusters.make_broker_client(get_current_lab()).ask("resume_cluster", dict)
         assert not disks(engine)
     ok("restore")
     assert (disks(engine), kept(engine)) == (["mine"] * 3, [])

@@ -127,7 +127,7 @@ def test_without_a_terminal_down_needs_yes_for_a_students_work(
     for folder in (settings.paths.folder / left, settings.paths.records):
         folder.mkdir(parents=True, exist_ok=True)
     if not is_used:
-        saved_clusters.untouched(settings.paths).touch()
+        saved_clusters.untouched_mark(settings.paths).touch()
     done = halab("down", *options)
     assert (bool(ended), done.exit_code) == (ends, 0 if ends else 2)
     assert ends or "add --yes" in done.output

@@ -133,7 +133,7 @@ def test_a_stopped_lab_gives_way_to_other_settings_only_without_work(about, monk
     with pytest.raises(UsageError, match="nodes=3"):
         lab_host_entry._resumes(host)
     assert host.paths.nodes.exists()
-    saved_clusters.untouched(host.paths).touch()
+    saved_clusters.untouched_mark(host.paths).touch()
     assert not lab_host_entry._resumes(host)
     assert not host.folder.exists()
 

@@ -129,7 +129,7 @@ def test_the_terminal_says_that_the_lab_has_ended_and_waits_for_ctrl_c(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     host = SimpleNamespace(process=None, record=SimpleNamespace(student=os.getuid()))
-    monkeypatch.setattr(proxy, "current", lambda: SimpleNamespace(host=host))
+    monkeypatch.setattr(proxy, "get_current_lab", lambda: SimpleNamespace(host=host))
     lines: list[str] = []
 
     def line(text: str) -> None:
@@ -149,7 +149,7 @@ def test_the_terminal_says_that_the_lab_has_ended_and_waits_for_ctrl_c(
 @pytest.mark.parametrize("named", [True, False])
 def test_the_next_command_takes_the_port_of_the_explanation(tmp_path, monkeypatch, named):
     host = SimpleNamespace(process=None, record=SimpleNamespace(student=os.getuid()))
-    monkeypatch.setattr(proxy, "current", lambda: SimpleNamespace(host=host))
+    monkeypatch.setattr(proxy, "get_current_lab", lambda: SimpleNamespace(host=host))
     monkeypatch.setattr(proxy.container, "ends_with_us", lambda: False)
     with socket.create_server((proxy.LOCALHOST, 0)) as free:
         port = free.getsockname()[1]

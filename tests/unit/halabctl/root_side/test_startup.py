@@ -210,7 +210,7 @@ def test_nodes_of_this_machines_own_outlive_the_first_process_and_their_disks_st
     if damage == "of version 0.1":
         host.paths.host_record.rename(host.folder / "host.json")
         labs.migrate(host)
-    assert host.survives
+    assert host.nodes_outlive_it
     startup.start(host, None, ME, {})
     assert launched == [host] and (host.folder / "disk").exists()
     known = damage in ("none", "of version 0.1")

@@ -127,7 +127,7 @@ def test_a_hung_kernel_is_the_labs_fault_and_a_missing_address_the_students(
     )
     seen = MagicMock(__iter__=lambda _: iter([node]))
     seen.network.faults.return_value = {}
-    monkeypatch.setattr(verdict, "current", lambda: seen)
+    monkeypatch.setattr(verdict, "get_current_lab", lambda: seen)
     assert bool(verdict._find_network_faults()) == (code == 1)
 
 

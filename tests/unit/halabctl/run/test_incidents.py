@@ -216,33 +216,33 @@ def test_other_disks_end_only_the_open_attempt(tmp_path):
     paths = LabPaths(tmp_path)
     paths.records.mkdir()
     record.abandon(paths)
-    with record.changing(paths) as found:
+    with record.edit_attempts(paths) as found:
         found.append(record.Attempt(name="a", seed=0, started=0, state="solved"))
         found.append(record.Attempt(name="b", seed=0, started=0))
     record.abandon(paths)
-    assert [one.state for one in record.attempts(paths)] == ["solved", "abandoned"]
+    assert [one.state for one in record.read_attempts(paths)] == ["solved", "abandoned"]
 
 
 @pytest.fixture
 def opened(settings, monkeypatch):
     """A lab in which `odesa` is open. Returns the first line of its repair."""
     settings.paths.records.mkdir(parents=True)
-    with record.changing(settings.paths) as found:
+    with record.edit_attempts(settings.paths) as found:
         found.append(record.Attempt(name="odesa", seed=1, started=0, logged=["a line"]))
-    monkeypatch.setattr(service, "current", lambda: SimpleNamespace(settings=settings))
+    monkeypatch.setattr(service, "get_current_lab", lambda: SimpleNamespace(settings=settings))
     return files.fill_in(ALL["odesa"].repair, ALL["odesa"].draw_values(1, settings)).splitlines()[0]
 
 
 def test_a_student_who_gives_up_sees_the_repair(opened, settings):
     assert opened in service.answer("give-up", "", "0")
-    (attempt,) = record.attempts(settings.paths)
+    (attempt,) = record.read_attempts(settings.paths)
     assert attempt.state == "given up" and opened in attempt.debriefing
 
 
 def test_a_hand_in_that_gives_up_finds_the_repair_nowhere(opened, settings):
     saved_clusters.grading_lab_mark(settings.paths).touch()
     assert service.answer("give-up", "", "0") == "odesa is not solved."
-    (attempt,) = record.attempts(settings.paths)
+    (attempt,) = record.read_attempts(settings.paths)
     assert (attempt.state, attempt.debriefing) == ("abandoned", "")
 
 
@@ -302,10 +302,10 @@ def test_a_terminal_gets_each_verdict_on_a_line(course):
 
 
 def test_a_debriefing_looks_the_same_from_its_fields_and_from_an_old_record(opened, settings):
-    with record.changing(settings.paths) as attempts:
+    with record.edit_attempts(settings.paths) as attempts:
         attempts[-1].served = [(2, None), (5, "pacemaker02")]
     stored_text = service.answer("give-up", "", "0")
-    text = command._load_debriefing(service.current())
+    text = command._load_debriefing(service.get_current_lab())
     assert text == debriefings.lay_out(stored_text) == text_layout.Text.from_json(text.as_json())
 
 
@@ -314,7 +314,7 @@ def test_only_a_good_verdict_closes_an_incident(course, settings, solved, state)
     course.verdict = solved, FAILED, ""
     with nullcontext() if solved else pytest.raises(StudentError, match="the verdicts"):
         run_check("check")
-    (attempt,) = record.attempts(settings.paths)
+    (attempt,) = record.read_attempts(settings.paths)
     assert (attempt.state, attempt.checking, len(attempt.checks)) == (state, False, 1)
 
 
@@ -322,7 +322,7 @@ def test_explain_shows_the_kept_details_and_checks_nothing(course, settings):
     plain, explained = refusal("check"), refusal("explain")
     assert "the cause" not in plain and "--explain" in plain
     assert explained.count("the cause") == 1 and "--explain" not in explained
-    assert course.asked == ["judge"] and len(record.current(settings.paths).checks) == 1
+    assert course.asked == ["judge"] and len(record.find_open_attempt(settings.paths).checks) == 1
 
 
 @pytest.mark.parametrize(("details", "end"), [("a cause", "0; explanations 2"), ("", "hints 0")])
@@ -347,7 +347,7 @@ def test_a_cell_gets_a_failed_verdict_formatted_and_with_functions(course, monke
         command, "_ask_service", lambda lab, action: service.answer(action, "", "0")
     )
     with pytest.raises(click.exceptions.Exit) as ended:
-        command.check.callback.__wrapped__(service.current(), explain=True, stay=True)
+        command.check.callback.__wrapped__(service.get_current_lab(), explain=True, stay=True)
     assert ended.value.exit_code == StudentError.exit_code
     text = text_layout.Text.from_json(capsys.readouterr().out.removeprefix(text_layout.MARK))
     assert "✔ passed: one\n✘ failed: <two>\n  seen: it\n– not tried: 3\n" in repr(text)
@@ -361,12 +361,12 @@ def test_a_second_check_of_a_solved_incident_succeeds(course, settings, monkeypa
     service.answer("check", "", "0")
     monkeypatch.setattr(command, "_lock_lab", lambda lab: nullcontext())
     monkeypatch.setattr(command.clusters, "in_practice", lambda lab: True)
-    command.check.callback.__wrapped__(service.current(), explain=False, stay=True)
+    command.check.callback.__wrapped__(service.get_current_lab(), explain=False, stay=True)
     assert "odesa is solved already" in capsys.readouterr().out and course.asked == ["judge"]
 
 
 def test_the_next_command_can_see_that_a_check_is_at_work(course, settings):
-    work = record.at_work(settings.paths)
+    work = record.work_lock(settings.paths)
     course.judge = lambda *_, **__: (
         False,
         [Criterion(title="a", problem=f"held: {is_held(work)}")],
@@ -399,7 +399,7 @@ def test_explain_tests_a_repair_that_came_after_the_last_check(course, settings,
 
 
 def test_the_course_learns_whether_the_setup_is_as_the_fault_left_it(course, settings):
-    with record.changing(settings.paths) as found:
+    with record.edit_attempts(settings.paths) as found:
         found[-1].broken = course.now
     refusal("check")
     course.now = "changed"
@@ -412,7 +412,7 @@ def test_a_check_without_a_verdict_is_neither_a_failure_nor_a_pass(course, setti
     course.verdict = LabError("overloaded")
     with pytest.raises(LabError):
         service.answer("check", "", "0")
-    attempt = record.current(settings.paths)
+    attempt = record.find_open_attempt(settings.paths)
     assert (len(attempt.checks), attempt.checking, attempt.result) == (1, False, None)
 
 
@@ -437,7 +437,7 @@ def test_an_attempt_of_797b6cf_goes_on(course, settings):
     old |= {"logged": ["a line"], "debriefing": ""}
     (settings.paths.records / "incidents.json").write_text(json.dumps([old]))
     assert "the cause" in refusal("explain") and course.asked == ["judge"]
-    attempt = record.current(settings.paths)
+    attempt = record.find_open_attempt(settings.paths)
     assert (attempt.hints, attempt.checks[0], attempt.served) == (2, 9, [(6, None)])
 
 

@@ -133,7 +133,7 @@ def test_an_agent_that_hangs_is_told_without_its_command(settings: Settings) -> 
         raise DeadlinePassed(f"lab host: `{line}` within 60 s", "still running")
 
     with pytest.raises(DeadlinePassed, match="the fence agent of pacemaker01 did not end") as late:
-        ssh.agent(run, settings.identities[0], "off")
+        ssh.run_fence_agent(run, settings.identities[0], "off")
     assert "fence_x" not in str(late.value)
 
 
@@ -142,7 +142,7 @@ def test_without_an_agent_it_restarts_at_once_and_says_so(
 ) -> None:
     monkeypatch.setattr(ssh, "is_listening", lambda address, port: False)
     made, node = machines(settings), settings.identities[1]
-    made._links[node.name] = link = Link(None)  # it does not answer any more
+    made._connections[node.name] = link = Link(None)  # it does not answer any more
     made.power_off(node)
     assert link.commands == [ssh.CRASH, "closed"]
     assert "pacemaker02 has no fence agent" in capsys.readouterr().out
@@ -153,7 +153,7 @@ def holds(
 ) -> object:
     """What that machine is seen to hold, when it, its agent's status and ARP answer so."""
     made, node = machines(settings, agent=agent, arping=arping), settings.identities[number]
-    made._links[node.name] = Link(said)
+    made._connections[node.name] = Link(said)
     return made.addresses(node)
 
 

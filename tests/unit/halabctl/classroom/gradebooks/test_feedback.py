@@ -66,7 +66,7 @@ def test_a_reset_leaves_the_cluster_of_a_grading_alone(tmp_path, monkeypatch):
     paths.records.mkdir()
     saved_clusters.grading_lab_mark(paths).touch()
     lab = SimpleNamespace(host=SimpleNamespace(inside=True), settings=SimpleNamespace(paths=paths))
-    monkeypatch.setattr(course_commands, "current", lambda: lab)
+    monkeypatch.setattr(course_commands, "get_current_lab", lambda: lab)
     done = halab("reset", "02")
     assert done.exit_code == 0 and "resets nothing" in done.output
 

@@ -65,7 +65,9 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
 
     monkeypatch.setattr(grading_lab, "build_python_command", command)
     monkeypatch.setattr(grading_lab.other_labs, "build_python_command", command)
-    monkeypatch.setattr(grading_lab.Host, "command_inside", lambda host, *argv, as_root: [*argv])
+    monkeypatch.setattr(
+        grading_lab.Host, "build_command_inside", lambda host, *argv, as_root: [*argv]
+    )
     monkeypatch.setattr(grading_lab.cgroups, "enter", lambda lab: None)
     monkeypatch.setattr(grade_one.sandbox, "mount_scratch", nullcontext)
     monkeypatch.setattr(grade_one.sandbox, "confine", lambda host: None)

@@ -107,7 +107,7 @@ def test_the_service_outlasts_a_long_kernel_and_ends_when_idle(tmp_path, monkeyp
     path, rounds, clock = (tmp_path / "s").relative_to(tmp_path), count(), [0.0]
     monkeypatch.setattr(time, "clock_gettime", lambda _: clock[0])
     with Broker(path, getuid(), {"kernel": lambda: Program(["cat"])}) as broker, ExitStack() as run:
-        run.enter_context(Client(path)._connected()).sendall(b'{"verb": "kernel"}\n')
+        run.enter_context(Client(path)._connect()).sendall(b'{"verb": "kernel"}\n')
 
         def lab_runs():
             clock[0] += relay.IDLE / 2

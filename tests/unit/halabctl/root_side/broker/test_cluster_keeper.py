@@ -68,7 +68,7 @@ def build(engine, text, count=3):
 def crash(engine):
     engine.defined.clear()
     engine.running.clear()
-    saved_clusters.stopped(engine.host.paths).touch()
+    saved_clusters.stopped_mark(engine.host.paths).touch()
 
 
 def disks(engine):
@@ -76,7 +76,7 @@ def disks(engine):
 
 
 def numbers(engine):
-    return [one.number for one in saved_clusters.replaced(engine.host.paths)]
+    return [one.number for one in saved_clusters.list_kept(engine.host.paths)]
 
 
 def test_two_clusters_change_places(keeper, engine):
@@ -111,7 +111,7 @@ def test_a_cluster_that_cannot_be_kept_runs_on(keeper, engine, monkeypatch):
 
 @pytest.mark.parametrize(
     ("mark", "left"),
-    [(saved_clusters.grading_lab_mark, list(range(2, 12))), (saved_clusters.untouched, [11])],
+    [(saved_clusters.grading_lab_mark, list(range(2, 12))), (saved_clusters.untouched_mark, [11])],
 )
 def test_the_oldest_clusters_go_where_no_student_works(keeper, engine, mark, left):
     mark(engine.host.paths).touch()
@@ -137,7 +137,7 @@ def test_no_node_boots_beside_a_damaged_disk(keeper, engine):
     (engine.host.paths.nodes / "pacemaker03").write_text("damaged")
     with pytest.raises(LabError, match="pacemaker03"):
         keeper.resume()
-    assert not engine.running and saved_clusters.stopped(engine.host.paths).exists()
+    assert not engine.running and saved_clusters.stopped_mark(engine.host.paths).exists()
 
 
 def test_a_disk_that_is_gone_is_named(keeper, engine):
@@ -153,7 +153,7 @@ def test_a_disk_that_is_gone_is_named(keeper, engine):
 def test_disks_boot_without_their_record(keeper, engine, text):
     build(engine, "mine")
     crash(engine)
-    (engine.host.paths.records / saved_clusters.CLUSTER).write_text(text)
+    (engine.host.paths.records / saved_clusters.CLUSTER_FILE).write_text(text)
     done = keeper.resume()
     assert len(done.nodes) == 3 and not done.recorded
 
@@ -180,7 +180,7 @@ def test_large_clusters_of_a_student_stay_and_block_no_reset(keeper, engine, cro
     keeper.set_aside("halab reset")
     build(engine, "mine too")
     keeper.set_aside("halab reset")
-    assert [one.maker for one in saved_clusters.replaced(engine.host.paths)] == ["", ""]
+    assert [one.maker for one in saved_clusters.list_kept(engine.host.paths)] == ["", ""]
 
 
 def test_a_hand_in_cannot_keep_clusters_beyond_the_limit(keeper, engine, crowded):
@@ -194,18 +194,18 @@ def test_the_bookmark_follows_its_cluster(keeper, engine):
     paths = engine.host.paths
     paths.progress.mkdir(exist_ok=True)
     build(engine, "own")
-    saved_clusters.bookmark(paths).write_text("own")
+    saved_clusters.bookmark_file(paths).write_text("own")
     keeper.set_aside("halab reset")
-    assert not saved_clusters.bookmark(paths).exists()
+    assert not saved_clusters.bookmark_file(paths).exists()
     build(engine, "other")
-    saved_clusters.bookmark(paths).write_text("other")
+    saved_clusters.bookmark_file(paths).write_text("other")
     for number, text in ((1, "own"), (2, "other")):
-        boot = saved_clusters.last_boot(paths)
+        boot = saved_clusters.read_last_boot(paths)
         keeper.bring_back(number)
         keeper.resume()
         assert (
-            saved_clusters.bookmark(paths).read_text() == text
-            and saved_clusters.last_boot(paths) != boot
+            saved_clusters.bookmark_file(paths).read_text() == text
+            and saved_clusters.read_last_boot(paths) != boot
         )
 
 

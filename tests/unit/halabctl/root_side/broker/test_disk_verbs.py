@@ -93,9 +93,9 @@ def broker(settings, about, engine, monkeypatch):
 
 @pytest.fixture
 def incident(settings, about):
-    with incident_record.changing(settings.paths) as found:
+    with incident_record.edit_attempts(settings.paths) as found:
         found.append(incident_record.Attempt(name="flapping", seed=1, started=0))
-    return lambda: incident_record.attempts(settings.paths)[-1].state
+    return lambda: incident_record.read_attempts(settings.paths)[-1].state
 
 
 @pytest.mark.parametrize("fenced", [False, True])

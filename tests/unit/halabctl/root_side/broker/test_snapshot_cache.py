@@ -18,7 +18,7 @@ ONE, TWO, THREE = (f"0{k}-chapter-{0:012x}" for k in (1, 2, 3))
 @pytest.fixture
 def host(settings, about):
     settings.cache.mkdir(parents=True, exist_ok=True)
-    saved_clusters.untouched(settings.paths).touch()
+    saved_clusters.untouched_mark(settings.paths).touch()
     return Host(settings)
 
 
@@ -31,7 +31,7 @@ def keep(host, name):
 def test_only_whole_disks_of_a_lab_that_nobody_entered_get_there(host):
     keep(host, ONE)
     keep(host, f"{TWO}.part")
-    saved_clusters.untouched(host.paths).unlink()
+    saved_clusters.untouched_mark(host.paths).unlink()
     keep(host, THREE)
     assert snapshot_cache.names(host) == [ONE]
     assert (host.settings.cache / snapshot_cache.FOLDER).stat().st_mode & 0o777 == 0o700
@@ -106,12 +106,12 @@ def test_they_serve_a_lab_that_an_older_version_has_made(host, about):
 
 def test_disks_of_a_lab_that_somebody_enters_while_they_move_do_not_get_there(host, monkeypatch):
     def enter_and_move(*command, **options):
-        saved_clusters.untouched(host.paths).unlink(missing_ok=True)
+        saved_clusters.untouched_mark(host.paths).unlink(missing_ok=True)
         return run_here(*command, **options)
 
     monkeypatch.setattr(snapshot_cache, "run_here", enter_and_move)
     keep(host, ONE)
-    assert not saved_clusters.untouched(host.paths).exists()
+    assert not saved_clusters.untouched_mark(host.paths).exists()
     assert os.listdir(host.settings.cache / snapshot_cache.FOLDER) == []
 
 

@@ -121,7 +121,7 @@ def frozen(settings: Settings, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
     group = tmp_path / "machine" / "lxc-7-a.libvirt-lxc"
     group.mkdir(parents=True)
     monkeypatch.setattr(cgroups, "ROOT", tmp_path)
-    monkeypatch.setattr(cgroups, "pure_v2", lambda: True)
+    monkeypatch.setattr(cgroups, "is_pure_v2", lambda: True)
     (group / "cgroup.freeze").write_text("0\n")
     return group / "cgroup.freeze"
 

@@ -12,7 +12,7 @@ from halab.access.addresses import Place
 from halab.core.command import Result
 from halab.core.errors import LabError, MachineLacks
 from halab.core.settings import Settings, load
-from halab.lab.engines.domains import TRANSLATED
+from halab.lab.engines.domains import TRANSLATION_CACHE_MIB
 from halabctl.root_side.engines import guest_agent
 from halabctl.root_side.engines import vm as vm_engine
 from halabctl.root_side.engines.vm import Vm, archive
@@ -70,7 +70,9 @@ def attributes(root: ElementTree.Element, path: str) -> dict[str, str]:
 def test_the_domain_is_of_the_accelerator_that_works(accel: str, kind: str, cpu: str) -> None:
     root = domain(accel)
     assert (root.get("type"), attributes(root, "cpu")["mode"]) == (kind, cpu)
-    assert root.findtext("features/tcg/tb-cache") == (str(TRANSLATED) if accel == "tcg" else None)
+    assert root.findtext("features/tcg/tb-cache") == (
+        str(TRANSLATION_CACHE_MIB) if accel == "tcg" else None
+    )
     assert ("norandmaps panic=10" in (root.findtext("os/cmdline") or "")) == (accel == "tcg")
 
 

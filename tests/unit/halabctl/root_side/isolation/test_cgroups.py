@@ -36,7 +36,7 @@ def test_a_limit_is_for_the_whole_lab_on_v1_and_v2(
         folder.mkdir()
         for name in (file, "pids.max"):
             (folder / name).write_text("max")
-        monkeypatch.setattr(cgroups, "folders", lambda lab, folder=folder: [folder])
+        monkeypatch.setattr(cgroups, "list_folders", lambda lab, folder=folder: [folder])
         cgroups.limit("ha", Limits(memory=1000, processes=10, node_processes=5))
         assert (folder / file).read_text() == "1000"
         assert (folder / "pids.max").read_text() == "10"
@@ -71,8 +71,8 @@ def test_removing_takes_this_labs_folders_deepest_first_and_no_other(
 ) -> None:
     for path in ("halab-ha/machine/lxc-1", "halab-ha/daemon", "halab-hab/machine"):
         (v2 / path).mkdir(parents=True)
-    folders = cgroups.folders
-    monkeypatch.setattr(cgroups, "folders", lambda lab: folders(lab, v2))
+    folders = cgroups.list_folders
+    monkeypatch.setattr(cgroups, "list_folders", lambda lab: folders(lab, v2))
     cgroups.remove("ha")
     assert [p.name for p in v2.iterdir() if p.is_dir()] == ["halab-hab"]
     cgroups.remove("ha")  # safe when there is none
@@ -83,7 +83,7 @@ def test_a_folder_in_use_is_an_error_and_not_skipped(
 ) -> None:
     (v2 / "halab-ha").mkdir()
     (v2 / "halab-ha" / "busy").write_text("")
-    folders = cgroups.folders
-    monkeypatch.setattr(cgroups, "folders", lambda lab: folders(lab, v2))
+    folders = cgroups.list_folders
+    monkeypatch.setattr(cgroups, "list_folders", lambda lab: folders(lab, v2))
     with pytest.raises(OSError, match="not empty"):
         cgroups.remove("ha")

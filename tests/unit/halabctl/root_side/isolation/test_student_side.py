@@ -84,7 +84,7 @@ def supervisor(folder: Path) -> Iterator[int]:
 @pytest.fixture
 def cell(supervisor: int) -> Cell:
     """Run a shell command on the student's side."""
-    way = student_side.entrance(supervisor, f"--target={supervisor}", "--net")
+    way = student_side.build_entry_prefix(supervisor, f"--target={supervisor}", "--net")
 
     def run(command: str) -> subprocess.CompletedProcess[str]:
         argv = [*way, "sh", "-c", f"supervisor={supervisor}; {command}"]
