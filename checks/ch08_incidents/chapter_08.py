@@ -55,9 +55,8 @@ def solutions(settings: Settings) -> dict[str, str]:
     repairs = {}
     for exercise in POOLS:
         name, seed = draw_incident(settings, exercise)
-        one = find(name)
-        nodes = {
-            k: v for k, v in one.draw_values(seed, settings).items() if k not in settings.names
-        }
-        repairs[exercise] = fill_in(one.repair, nodes)
+        definition = find(name)
+        values = definition.draw_values(seed, settings)
+        nodes = {key: value for key, value in values.items() if key not in settings.names}
+        repairs[exercise] = fill_in(definition.repair, nodes)
     return repairs

@@ -18,7 +18,10 @@ from .own_alert import Call
 LOCATIONS = "crm configure show type:location"
 STATUS = "crm_mon -1 --inactive"
 SITE = ("Site", "ClusterIP", "WebSite", "Downloads")
+#: The score of a ban.
 NEVER = float("-inf")
+#: The states of a node's backup. Any other state says how it differs from the configuration.
+GOOD, NO_BACKUP, PUBLIC = "good", "no backup", "others may read it"
 
 
 def _with_nodes(seen: dict[str, str]) -> tuple[str, str]:
@@ -68,21 +71,25 @@ def _rules(cib: Element) -> list[Element]:
     return found
 
 
+def _format_condition(element: Element) -> str:
+    """Write a rule's condition, or one of its expressions, as crmsh shows it."""
+    if element.tag == "rule":
+        parts = []
+        for child in element:
+            text = _format_condition(child)
+            parts.append(f"({text})" if child.tag == "rule" else text)
+        return f" {element.get('boolean-op', 'and')} ".join(parts)
+    name, operation = element.get("attribute", "date"), element.get("operation", "")
+    if operation.endswith("defined"):
+        return f"{operation} {name}"
+    return f"{name} {operation} {element.get('value', '…')}"
+
+
 def _quoted(rules: list[Element]) -> str:
-    """What the rules do, as a clause. The conditions are as crmsh shows them."""
-
-    def condition(one: Element) -> str:
-        if one.tag == "rule":
-            parts = [f"({condition(x)})" if x.tag == "rule" else condition(x) for x in one]
-            return f" {one.get('boolean-op', 'and')} ".join(parts)
-        name, operation = one.get("attribute", "date"), one.get("operation", "")
-        if operation.endswith("defined"):
-            return f"{operation} {name}"
-        return f"{name} {operation} {one.get('value', '…')}"
-
+    """Say in a clause which score each rule gives under which condition."""
     texts = [
         f"gives the score {rule.get('score') or rule.get('score-attribute')} "
-        f"to a node where `{condition(rule)}`"
+        f"to a node where `{_format_condition(rule)}`"
         for rule in rules
     ]
     return f"your configuration {listed(texts or ['has no rule for the site'])}"
@@ -121,16 +128,18 @@ def starts_early(cib: Element) -> Finding:
 def agent(flaws: dict[str, Flaw]) -> Finding:
     """The first flaw, with all nodes that have it."""
     nodes, seen = _with_nodes({name: flaw.seen for name, flaw in flaws.items()})
-    hint, _, more = next(iter(flaws.values())).hint.partition("\n")
+    flaw = next(iter(flaws.values()))
+    # ocf-tester complains in the form `rc=1: Stop failed`.
     status, _, complaint = seen.rstrip(".").partition(": ")
     if status.startswith("rc="):
         return Finding(
-            f"On {nodes}, your agent exits with {status[3:]} where ocf-tester says: “{complaint}”.",
+            f"On {nodes}, your agent exits with {status.removeprefix('rc=')} where ocf-tester "
+            f"says: “{complaint}”.",
             "correct the exit status of that action, as in the chapter's table of actions, and "
             "copy the agent to every node",
             "a second start and a second stop must succeed; monitor returns 7 after a stop",
         )
-    return Finding(f"Your agent fails on {nodes}: {seen.rstrip('.')}.", hint, more)
+    return Finding(f"Your agent fails on {nodes}: {seen.rstrip('.')}.", flaw.hint, flaw.more)
 
 
 def no_files(lab: Lab, cib: Element) -> Finding | None:
@@ -232,7 +241,7 @@ def viewer_wrote(cib: Element) -> Finding | None:
 
 def backup(path: str, seen: dict[str, str]) -> Finding:
     """`seen`: node -> the state of its backup."""
-    if public := [name for name in seen if seen[name] == "others may read it"]:
+    if public := [name for name in seen if seen[name] == PUBLIC]:
         return Finding(
             f"On {listed(public)}, users other than root can read {path}.",
             "make every copy private, because a CIB can hold passwords",
@@ -240,7 +249,7 @@ def backup(path: str, seen: dict[str, str]) -> Finding:
             f"ssh {public[0]} ls -l {path}",
         )
     save = f"`cibadmin --query > {path}` saves it, and `scp -p` copies the file with its mode"
-    if bad := {name: state for name, state in seen.items() if state not in ("good", "no backup")}:
+    if bad := {name: state for name, state in seen.items() if state not in (GOOD, NO_BACKUP)}:
         nodes, state = _with_nodes(bad)
         return Finding(
             f"On {nodes}, {path} is no good backup: {state}.",
@@ -248,7 +257,7 @@ def backup(path: str, seen: dict[str, str]) -> Finding:
             save,
             f"cibadmin --query | ssh {next(iter(bad))} diff {path} -",
         )
-    if good := [name for name in seen if seen[name] == "good"]:
+    if good := [name for name in seen if seen[name] == GOOD]:
         sentence = f"Only {good[0]} has {path}, so the backup would be lost with that node."
         return Finding(sentence, "copy the file to the same path on the other nodes", save)
     hint = "save the CIB as XML under that name, on two nodes or more"

@@ -27,9 +27,11 @@ def _roles(cib: Element, user: str, groups: list[str]) -> dict[str, Element]:
     found = {}
     for owner in cib.iter("acl_target", "acl_group"):
         name = owner.get("name") or owner.get("id")
-        if name not in (groups if owner.tag == "acl_group" else [user]):
+        is_group = owner.tag == "acl_group"
+        applies = name in groups if is_group else name == user
+        if not applies:
             continue
-        group = f" of the group {name}" if owner.tag == "acl_group" else ""
+        group = f" of the group {name}" if is_group else ""
         for role in owner.iter("role"):
             if role.get("id") in defined:
                 found[f"the role {role.get('id')}{group}"] = defined[role.get("id")]
@@ -71,9 +73,12 @@ def _changes(cib: Element, path: str, denied: list[str]) -> bool:
 def _matches(cib: Element, path: str) -> set[Element]:
     """The elements that a path selects. An attribute stands for its element."""
     selected = cib.getroottree().xpath(path)
-    found = set()
-    for one in selected if isinstance(selected, list) else []:
-        element = one if isinstance(one, Element) else getattr(one, "getparent", lambda: None)()
-        if element is not None:
-            found.add(element)
-    return found
+    if not isinstance(selected, list):  # such as the number that `count(…)` gives
+        return set()
+    elements = set()
+    for match in selected:
+        if isinstance(match, Element):
+            elements.add(match)
+        elif hasattr(match, "getparent") and (parent := match.getparent()) is not None:
+            elements.add(parent)
+    return elements

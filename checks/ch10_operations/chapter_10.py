@@ -24,6 +24,7 @@ from .experiments import until_pinged as until_pinged
 __all__ = ["missing", "trouble"]
 
 LOG = "/var/log/alerts.log"
+#: Gets or sets the hosts that the resource Ping asks.
 HOSTS = "crm_resource --resource Ping --%s-parameter host_list"
 #: A copy from before the diagnosis, in case the student deletes the rule to get the site back.
 CONSTRAINTS = "/var/lib/halab-constraints.xml"
@@ -62,9 +63,11 @@ def no_pings(*nodes: Node) -> Iterator[None]:
 def page_goes(lab: Lab) -> bool:
     """Wait a while for the cluster to stop the site on all nodes."""
     first = lab.nodes[0]
-    return wait_for(lambda: set(lab.each(pingd).values()) == {"0"} and pacemaker.idle(first)) and (
-        not server(lab)
-    )
+
+    def has_settled_without_pings() -> bool:
+        return set(lab.each(pingd).values()) == {"0"} and pacemaker.idle(first)
+
+    return wait_for(has_settled_without_pings) and not server(lab)
 
 
 # -- drills ----------------------------------------------------------------------------------------

@@ -43,7 +43,8 @@ def differences(text: str, cib: Element) -> str:
             first = sorted(some, key=lambda one: (len(one), one))[:SHOWN]
             first = [_without_secrets(one, backup, cib) for one in first]
             more = f" and {len(some) - SHOWN} more" if len(some) > SHOWN else ""
-            parts.append(f"it {verb} {', '.join(f'`{one}`' for one in first)}{more}")
+            quoted = ", ".join(f"`{one}`" for one in first)
+            parts.append(f"it {verb} {quoted}{more}")
     return ", and ".join(parts)
 
 
@@ -52,7 +53,8 @@ def _without_secrets(setting: str, *roots: Element) -> str:
     for root in roots:
         for pair in root.iterfind(".//instance_attributes/nvpair"):
             name, value = pair.get("name", ""), pair.get("value", "")
-            if name not in SWITCHED_OFF and setting.endswith(text := f" {name}={value}"):
+            text = f" {name}={value}"
+            if name not in SWITCHED_OFF and setting.endswith(text):
                 setting = f"{setting.removesuffix(text)} {redact_parameters({name: value})[0]}"
     if " recipient " in setting:
         setting = re.sub(r" value=(?!/).*", " value=…", setting)

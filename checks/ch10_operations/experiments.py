@@ -15,7 +15,9 @@ from ..common.experiments import Look, bring_service_to, delete_rules, describe_
 
 #: Seconds in which the nodes notice a change of the gateway. Meanwhile the cluster is idle.
 PINGS = 30
+#: Selects every constraint that names both resources.
 BOTH = '//constraints/*[.//@*="ClusterIP" and .//@*="WebSite"]'
+#: The two constraints that a cell deletes by name: their ids, and their XML.
 NAMES = {"website-with-ip", "apache-after-ip"}
 OURS = """<constraints>
 <rsc_colocation id="website-with-ip" score="INFINITY" rsc="WebSite" with-rsc="ClusterIP"/>
@@ -68,9 +70,10 @@ def _our_constraints(lab: Lab) -> None:
             first.check_output("crm configure delete %s", group.get("id"))  # its members stay
             announce(f"dissolved your group {group.get('id')}")
     ties = set()
-    for one in pacemaker.cib(first).iterfind("configuration/constraints/*"):
-        if {"ClusterIP", "WebSite"} <= {value for part in one.iter() for value in part.values()}:
-            ties.add(one.get("id"))
+    for constraint in pacemaker.cib(first).iterfind("configuration/constraints/*"):
+        values = {value for element in constraint.iter() for value in element.values()}
+        if {"ClusterIP", "WebSite"} <= values:
+            ties.add(constraint.get("id"))
     if ties != NAMES:
         first.check_output("cibadmin --delete-all --force --xpath %s", BOTH)
         first.check_output("cibadmin --create --scope constraints --xml-text %s", OURS)
@@ -105,16 +108,16 @@ def _page(watch: Watch) -> dict[str, Fact]:
     return {"page": Fact("Is the page still served?", bool(watch.server), why)}
 
 
-def _jammed(lab: Lab) -> object:
+def _jammed(lab: Lab) -> int | None:
     jam_again(lab)
     return lab.hypervisor.pid(lab[3].name)
 
 
-def _is_fenced(watch: Watch) -> bool:
+def _is_fenced(watch: Watch[int | None]) -> bool:
     return watch.lab.hypervisor.pid(watch.lab[3].name) != watch.prepared
 
 
-def _fenced(watch: Watch) -> dict[str, Fact]:
+def _fenced(watch: Watch[int | None]) -> dict[str, Fact]:
     why = "Only a power cut makes certain that a resource has stopped."
     return {"fenced": Fact("Does the node lose its power?", _is_fenced(watch), why)}
 

@@ -17,6 +17,7 @@ from ..common.facts import search_boot_scripts
 from .agent_sandbox import VOLATILE, Sandbox, sandbox
 
 AGENT = "/usr/lib/ocf/resource.d/course/Downloads"
+#: A port that neither the student's resource nor anything else uses.
 PORT = 8099
 #: The wait for one action. ocf-tester runs about `ACTIONS` of them, and has no limit as a whole.
 WAIT, ACTIONS = "resource", 30
@@ -35,31 +36,36 @@ ACTION = (
 META_DATA = "cd /; OCF_ROOT=/usr/lib/ocf timeout --kill-after 1 %s %s meta-data < /dev/null"
 #: An agent that lets systemd run its program needs the node's own processes and /run.
 USES_SYSTEMD = re.compile(r"(?m)^[^#\n]*\b(systemctl|systemd-run)\b")
+#: Lists the folders that a boot would empty, two levels deep.
 FOLDERS = f"find {VOLATILE} -mindepth 1 -maxdepth 2 -path /run/systemd -prune -o -type d -print"
-#: Leaves of a folder what systemd-tmpfiles(8) makes at boot, and succeeds if that is nothing.
+#: Removes a folder, and lets systemd-tmpfiles(8) run as at boot. Succeeds if the folder stays gone.
 AS_AFTER_BOOT = """folder=%s; rm -rf --one-file-system "$folder"
 systemd-tmpfiles --create --boot --prefix="$folder"; test ! -e "$folder" """
 
 
 class Flaw(NamedTuple):
-    """What we saw, and a hint where the check's own hint would not help.
+    """A mistake of the agent.
 
-    `after_death`: it shows only when the program has died.
+    Attributes:
+        seen: what the agent did.
+        hint, more: the first and the second hint, where those of the check would not help.
+        after_death: the mistake shows only when the program has died.
     """
 
     seen: str
     hint: str = ""
+    more: str = ""
     after_death: bool = False
 
 
 LEAVES_PROGRAM = Flaw(
     "stop reports success, and leaves the program running",
-    "stop must end the process that listens: compare its id in `ss -ltnp` with the one you stop\n"
+    "stop must end the process that listens: compare its id in `ss -ltnp` with the one you stop",
     "after a list of commands in the background, `$!` is the id of a subshell",
 )
 IGNORES_PORT = Flaw(
     f"after a start with port={PORT}, nothing listens at that port",
-    "let start pass the value of the parameter `port` to the program\n"
+    "let start pass the value of the parameter `port` to the program",
     "the agent gets the parameter in the variable OCF_RESKEY_port",
 )
 NEEDS_TESTER = Flaw(
@@ -72,13 +78,13 @@ HIDES_PORT = Flaw(
 )
 MISSES_DEATH = Flaw(
     "the program is dead, and monitor reports success",
-    "let monitor test the program itself: the cluster restarts it only when monitor fails\n"
+    "let monitor test the program itself: the cluster restarts it only when monitor fails",
     "let monitor look for the process, or ask it for a page",
     after_death=True,
 )
 STOP_FAILS = Flaw(
     "after the death of the program, stop fails",
-    "let stop succeed when the program is gone already, or the cluster fences the node\n"
+    "let stop succeed when the program is gone already, or the cluster fences the node",
     "stop must return 0 whenever nothing of the service is left",
     after_death=True,
 )
@@ -121,8 +127,8 @@ def complaint(output: str) -> Flaw | None:
     if actions and lines[-1] == "halab: silence":
         return Flaw(
             f"ocf-tester waits in vain for the end of the action {actions[-1]}",
-            "ocf-tester waits until the action has ended, and until no program has its output "
-            "open\nrun that action by hand with `| cat` after it, and look at `ps -ef` meanwhile",
+            "ocf-tester waits until the action has ended, and until no program has its output open",
+            "run that action by hand with `| cat` after it, and look at `ps -ef` meanwhile",
         )
     said = [line for line in lines if not line.startswith("+")]
     return Flaw(f"ocf-tester ended with: {said[-1] if said else 'no output'}")
@@ -148,7 +154,8 @@ def _tested(box: Sandbox) -> Flaw | None:
     limit = f"{seconds(WAIT):g}"
     found = complaint(box.run(TESTER, PORT, AGENT, limit, timeout=ACTIONS * WAITS[WAIT]).stdout)
     if found and found.seen.startswith("rc=") and _outlives_stop(box):
-        return LEAVES_PROGRAM  # it has kept the port, so its successor died, and monitor was blamed
+        # The old program has kept the port, so the next one died, and ocf-tester blamed monitor.
+        return LEAVES_PROGRAM
     return found
 
 
@@ -173,10 +180,13 @@ def _observed(box: Sandbox) -> Flaw | None:
 
 def _booted(box: Sandbox, text: str) -> Flaw | None:
     """Remove each folder that the agent names and that no boot makes. Does the agent still work?"""
+    if not text:
+        return None
     lost: list[str] = []
-    for folder in box.run(FOLDERS).stdout.splitlines() if text else []:
+    for folder in box.run(FOLDERS).stdout.splitlines():
         name = re.escape(folder.rpartition("/")[2])
-        if not re.search(rf"(?m)^[^#\n]*/{name}(?![\w.-])", text) or _within(folder, lost):
+        is_named = re.search(rf"(?m)^[^#\n]*/{name}(?![\w.-])", text)  # not only in a comment
+        if not is_named or _within(folder, lost):
             continue
         if not search_boot_scripts(box.node, name) and box.run(AS_AFTER_BOOT, folder).ok:
             lost.append(folder)

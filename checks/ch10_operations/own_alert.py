@@ -25,8 +25,9 @@ COMMON = {
 }
 RESOURCE = {"kind": "resource", "rsc": "Downloads", "interval": "0", "exec_time": "100"}
 RESOURCE |= {"target_rc": "0", "status": "0"}
-#: The tour has shown that this event gets its line.
+#: An event that is known to get its line, because the drill `tour` has caused a real one.
 KNOWN = "a start"
+#: An event, in words -> its own variables.
 EVENTS = {
     KNOWN: {**RESOURCE, "task": "start", "rc": "0", "desc": "OK"},
     "a failed stop": {**RESOURCE, "task": "stop", "rc": "1", "desc": "Error occurred"},
@@ -35,12 +36,15 @@ EVENTS = {
 }
 #: The kind of an event -> its filter.
 FILTERS = {"resource": "select_resources", "node": "select_nodes", "fencing": "select_fencing"}
+#: Hides the log behind a scratch file. The script runs in a mount namespace of its own.
 PREPARE = f"""cd /; scratch=$(mktemp) && chown hacluster $scratch &&
 mount --bind $scratch {LOG}; hidden=$?; rm -f $scratch; test $hidden = 0 || exit
 """
+#: What precedes and what follows an agent's variables and path in the script.
 #: `cat` waits for a line that the agent writes in the background.
 CALL = "timeout %s setpriv --reuid hacluster --regid haclient --init-groups env"
 CALLED = " 2>&1 < /dev/null | timeout %s cat > /dev/null\n"
+#: Prints the number of lines in the scratch file, and empties it.
 COUNT = f"grep -c . {LOG}; : > {LOG}\n"
 
 
@@ -116,7 +120,9 @@ def judged(counts: list[str]) -> str:
         return ""  # the lines take a way that the trial cannot see, such as syslog
     wrong = []
     for event, count in lines.items():
-        if count != "1":
-            wrong.append(f"{'no line' if count == '0' else f'{count} lines'} for {event}")
+        if count == "0":
+            wrong.append(f"no line for {event}")
+        elif count != "1":
+            wrong.append(f"{count} lines for {event}")
     hint = "let the agent write its line for every event, also if some variables are empty"
     return Problem(", ".join(wrong), hint if "0" in lines.values() else "")

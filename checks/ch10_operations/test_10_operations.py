@@ -48,9 +48,9 @@ def test_healthy(lab: Lab) -> None:
 
     def rivals(node: Node) -> list[str]:
         found = [f"{name} starts Apache" for name in search_boot_scripts(node, STARTS_APACHE)]
-        return found + [
-            f"{name} starts http.server" for name in search_boot_scripts(node, STARTS_FILES)
-        ]
+        for name in search_boot_scripts(node, STARTS_FILES):
+            found.append(f"{name} starts http.server")
+        return found
 
     require_on_every_node(
         lab,
@@ -150,12 +150,13 @@ def test_connected(lab: Lab, cib: Element, cut_off: bool) -> None:
     first, command = lab.nodes[0], "crm configure show type:location"
     # The drill tries only the node that serves.
     stays = lab.each(lambda node: ping_rule.stays_on(node, cib))
+    staying = [name for name in stays if stays[name]]
     require(
-        not any(stays.values()),
+        not staying,
         expected="the site leaves a node whose pingd is 0",
-        observed=f"it would stay on {', '.join(name for name in stays if stays[name])}",
+        observed=f"it would stay on {', '.join(staying)}",
         command=command,
-        says=lambda: _findings.stays(cib, [name for name in stays if stays[name]]),
+        says=lambda: _findings.stays(cib, staying),
     )
     # Rare pings pass the drill whenever the gateway goes silent just before one.
     expected = "the site leaves a node whose pings get no answer, within 30 s"
@@ -435,10 +436,10 @@ def test_viewer_only_reads(lab: Lab, cib: Element) -> None:
         says=lambda: _findings.viewer_wrote(cib),
     )
     groups = lab.each(lambda node: node.run("id --name --groups viewer").stdout.split())
-    writing = {name: acl_rights.writing_roles(cib, "viewer", its) for name, its in groups.items()}
-    observed = {
-        name: f"may write with {', '.join(roles)}" for name, roles in writing.items() if roles
-    }
+    observed = {}
+    for name, viewers_groups in groups.items():
+        if roles := acl_rights.writing_roles(cib, "viewer", viewers_groups):
+            observed[name] = f"may write with {', '.join(roles)}"
     require(
         not observed,
         expected=expected,
@@ -448,6 +449,7 @@ def test_viewer_only_reads(lab: Lab, cib: Element) -> None:
     )
 
 
+#: Where the optional exercise by-hand keeps the output of its start.
 TRACE = "/root/start.trace"
 
 
@@ -492,15 +494,15 @@ def test_backup(lab: Lab, cib: Element) -> None:
     def state(node: Node) -> str:
         text = node.run("cat %s", BACKUP).stdout
         if not text:
-            return "no backup"
+            return _findings.NO_BACKUP
         if check_root_only(node, BACKUP) is not True and node.run(OTHERS_READ, BACKUP).ok:
-            return "others may read it"
-        return cib_backup.differences(text, cib) or "good"
+            return _findings.PUBLIC
+        return cib_backup.differences(text, cib) or _findings.GOOD
 
     seen = lab.each(state)
     states = list(seen.values())
     require(
-        states.count("good") >= 2 and "others may read it" not in states,
+        states.count(_findings.GOOD) >= 2 and _findings.PUBLIC not in states,
         expected="a whole backup on two nodes or more, which only root can read",
         observed=seen,
         command=f"ls -l {BACKUP}",

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from halab.cluster import pacemaker
@@ -29,6 +30,17 @@ class Flaw(NamedTuple):
     effect: str
 
 
+@dataclass(frozen=True)
+class IdleBackEnds:
+    """The `nodes` from which a client gets no page through the HAProxy at one `place`."""
+
+    place: str
+    nodes: list[str]
+
+    def __str__(self) -> str:
+        return f"no page of {', '.join(self.nodes)}"
+
+
 def _lines(text: str, pattern: str) -> list[str]:
     """The lines of a configuration that begin with a pattern, without their comments."""
     lines = [" ".join(line.partition("#")[0].split()) for line in text.splitlines()]
@@ -54,15 +66,18 @@ def rare_monitor(name: str, intervals: list[int], longest: int) -> Finding:
 def started_at_boot(unit: str, pattern: str, node: Node, _: object) -> Finding:
     """Something besides the cluster starts a unit, with a command that matches the pattern."""
     starter = search_boot_scripts(node, pattern)[0]
-    sentence = f"On {node.name}, {{}} starts {unit} at boot, but only the cluster may start it."
+
+    def blame(name: str) -> str:
+        return f"On {node.name}, {name} starts {unit} at boot, but only the cluster may start it."
+
     if starter != f"{unit}.service":
-        return Finding(sentence.format(starter))
+        return Finding(blame(starter))
     wanting = node.run("systemctl show -P WantedBy -P RequiredBy -P BoundBy %s", unit).stdout
     if services := sorted({one for one in wanting.split() if one.endswith(".service")}):
         hint = f"remove the dependency of {services[0]} on {unit}, then `systemctl daemon-reload`"
-        return Finding(sentence.format(services[0]), hint)
+        return Finding(blame(services[0]), hint)
     return Finding(
-        sentence.format("systemd"),
+        blame("systemd"),
         f"disable the unit {unit} on every node, without stopping it",
         f"`systemctl disable {unit}`",
     )
@@ -72,13 +87,20 @@ def started_at_boot(unit: str, pattern: str, node: Node, _: object) -> Finding:
 
 
 def _haproxy_text(node: Node) -> str:
-    return _haproxy.for_port(next_start._for_unit(node, "haproxy", next_start.TEXT).stdout, 80)
+    return _haproxy.for_port(next_start.read_haproxy_files(node), 80)
+
+
+def _find_own_node(lab: Lab, place: str) -> Node | None:
+    """Return the node of a drill's place; None for the virtual IP, which moves."""
+    for node in lab:
+        if place in (node.name, next_start.PLACE_OF_COPY.format(node.name)):
+            return node
+    return None
 
 
 def _node_at(lab: Lab, place: str) -> Node:
-    """The node whose HAProxy answers at a place of a drill."""
-    named = [node for node in lab if node.name in place.split()]
-    return named[0] if named else lab.node(lab.holder() or 1)
+    """Return the node whose HAProxy answers at a place of a drill."""
+    return _find_own_node(lab, place) or lab.node(lab.holder() or 1)
 
 
 def invalid(node: Node, _: object) -> Finding:
@@ -105,14 +127,14 @@ def balance_flaw(text: str, idle: dict[str, str]) -> str:
     return ""
 
 
-def unbalanced(lab: Lab, found: dict[str, str]) -> Finding | None:
+def unbalanced(lab: Lab, found: dict[str, IdleBackEnds]) -> Finding | None:
     """An HAProxy that leaves nodes out. A back end's own fault is the diagnosis: it stays open."""
-    place, lacks = next(iter(found.items()))
-    node = _node_at(lab, place)
-    idle = {one.name: str(one.address) for one in lab if one.name in lacks}
+    first = next(iter(found.values()))
+    node = _node_at(lab, first.place)
+    idle = {name: str(lab.node(name).address) for name in first.nodes}
     sentence = f"Through the HAProxy of {node.name}, clients get no page from {listed(idle)}."
-    if not lab.holder() and node.name not in place.split():  # the place is the virtual IP
-        return None
+    if not lab.holder() and not _find_own_node(lab, first.place):
+        return None  # no node holds the virtual IP, so no HAProxy is to blame
     if flaw := balance_flaw(_haproxy_text(node), idle):
         return Finding(add_cause(sentence, f"its {FILE} {flaw}"), RELOAD, command=f"cat {FILE}")
     if len(idle) < len(lab.nodes):
@@ -134,7 +156,8 @@ def health_flaw(text: str) -> Flaw | None:
 
 def restart_flaw(text: str) -> Flaw | None:
     """What in a file keeps HAProxy from sending a failed request to another server."""
-    if _lines(text, "retries")[-1:] == ["retries 0"]:
+    retries = _lines(text, "retries")
+    if retries and retries[-1] == "retries 0":
         return Flaw("has `retries 0`", "HAProxy gives up at the first failure: allow some retries")
     return None
 
@@ -156,7 +179,8 @@ def failed_drill(
     """The HAProxies that fail a drill, and why. `unloaded` is the answer of `proxies.unloaded`."""
     names = sorted({_node_at(lab, place).name for place in found})
     whose = "every node" if len(names) == len(lab.nodes) else listed(names)
-    when = " after its next start" if all("next start" in place for place in found) else ""
+    copies = {next_start.PLACE_OF_COPY.format(node.name) for node in lab}
+    when = " after its next start" if copies.issuperset(found) else ""
     sentence = f"With the HAProxy of {whose}{when}, {symptom}."
     if unloaded:
         more = "`systemctl reload haproxy` on that node"
@@ -194,7 +218,10 @@ def unserved(side: Lab) -> Finding | None:
 
 def left_behind(side: Lab, mover: str, finding: str) -> Finding:
     """An address that did not follow HAProxy. `finding` is from `proxies.wandering_proxy`."""
-    node = _node_at(side, finding.partition(";")[0])
+    # A grading stores only this text, and its first clause names the node to look at.
+    words = finding.partition(";")[0].split()
+    named = [node for node in side if node.name in words]
+    node = named[0] if named else side.node(side.holder() or 1)
     sentence = f"The address {side.virtual_ip} did not follow HAProxy: {finding}."
     if mover == "pacemaker":
         cause = clone_findings.find_colocation_flaw(pacemaker.cib(node), "ClusterIP", "ProxyClone")

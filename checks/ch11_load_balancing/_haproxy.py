@@ -1,28 +1,49 @@
 """The lines of haproxy.cfg that apply to one service (its configuration manual, section 4)."""
 
 import re
+from typing import NamedTuple
 
+#: The position before the first line of each section.
 SECTION = re.compile(r"(?m)^(?=(?:global|defaults|listen|frontend|backend|userlist|resolvers)\b)")
 #: Of these settings, the last one counts: a proxy's own replaces that of `defaults`.
 SINGLE = re.compile(r"(?:no )?(mode|balance|retries|retry-on|(?:option|timeout) \S+)")
 
 
+class Proxy(NamedTuple):
+    """A section `listen`, `frontend` or `backend`, with the text of the `defaults` above it."""
+
+    name: str
+    defaults: str
+    text: str
+
+
 def for_port(text: str, port: int) -> str:
-    """The effective lines of the proxy at this port and of its back ends; all if there is none."""
+    """Return the effective lines of the proxies that bind this port, and of their back ends.
+
+    If no proxy binds the port, return the whole text.
+    """
+    proxies = _parse_proxies(text)
+    front_ends = [proxy for proxy in proxies if re.search(rf"(?m)^bind .*:{port}\b", proxy.text)]
+    if not front_ends:
+        return text
+    front_text = "".join(proxy.text for proxy in front_ends)
+    back_end_names = re.findall(r"(?m)^(?:default|use)_backend (\S+)", front_text)
+    involved = front_ends + [proxy for proxy in proxies if proxy.name in back_end_names]
+    sections = [proxy.defaults for proxy in involved] + [proxy.text for proxy in involved]
+    effective = {}
+    for line in "".join(sections).splitlines():
+        single = SINGLE.match(line)
+        effective[single[1] if single else line] = line
+    return "\n".join(effective.values())
+
+
+def _parse_proxies(text: str) -> list[Proxy]:
+    """Return the proxies of a file, without comments and indentation."""
     lines = [" ".join(line.partition("#")[0].split()) for line in text.splitlines()]
     proxies, defaults = [], ""
     for section in SECTION.split("\n".join(lines) + "\n"):
         if section.startswith("defaults"):
             defaults = section
         elif section.startswith(("listen ", "frontend ", "backend ")):
-            proxies.append((section.split()[1], defaults, section))
-    front = [one for one in proxies if re.search(rf"(?m)^bind .*:{port}\b", one[2])]
-    if not front:
-        return text
-    names = re.findall(r"(?m)^(?:default|use)_backend (\S+)", "".join(one[2] for one in front))
-    _, inherited, own = zip(*front, *(one for one in proxies if one[0] in names), strict=True)
-    found = {}
-    for line in "".join(inherited + own).splitlines():
-        single = SINGLE.match(line)
-        found[single[1] if single else line] = line
-    return "\n".join(found.values())
+            proxies.append(Proxy(section.split()[1], defaults, section))
+    return proxies

@@ -79,8 +79,7 @@ def _end_drain(lab: Lab) -> str:
 
 
 @contextmanager
-def _at_both(watch: Watch) -> Iterator[dict[str, Probe]]:
-    assert isinstance(watch.prepared, Node)
+def _at_both(watch: Watch[Node]) -> Iterator[dict[str, Probe]]:
     watch.variables["HOLDER"] = watch.prepared.name
     with two_addresses.watched(watch.lab) as probes:
         yield probes
@@ -93,7 +92,7 @@ def _until_moved(watch: Watch) -> None:
 
 
 @contextmanager
-def _race(watch: Watch) -> Iterator[None]:
+def _race(watch: Watch[Node]) -> Iterator[None]:
     with _at_both(watch) as probes:
         yield
         watch.lab.close()
@@ -104,7 +103,7 @@ def _race(watch: Watch) -> Iterator[None]:
 
 
 @contextmanager
-def _unheard(watch: Watch) -> Iterator[None]:
+def _unheard(watch: Watch[Node]) -> Iterator[None]:
     with _at_both(watch):
         yield
         _until_moved(watch)
@@ -112,7 +111,7 @@ def _unheard(watch: Watch) -> Iterator[None]:
 
 
 @contextmanager
-def _no_vrrp(watch: Watch) -> Iterator[None]:
+def _no_vrrp(watch: Watch[Node]) -> Iterator[None]:
     with _at_both(watch) as probes:
         yield
         seen = probes["keepalived"].history.observations

@@ -96,6 +96,7 @@ BOOTED = """ip addr flush to $SECOND/32
 /usr/lib/systemd/systemd-sysctl --prefix=/net/ipv4/ip_nonlocal_bind
 printf '%s\\n' "$TEXT" > /run/trial.cfg; haproxy -D -f /run/trial.cfg < /dev/null
 """
+#: The sysctl with which a program may bind an address that the node does not hold.
 NONLOCAL = "ip_nonlocal_bind"
 #: A copy of HAProxy listens at this port instead of port 80. Its other ports are out of the way.
 PORT = 18080
@@ -103,12 +104,19 @@ COPY = rf"""{TEXT} | sed -E 's/^(\s*bind\s+)\S*:80\b\S*/\1:{PORT}/; t
     s/^(\s*bind\s+)\S+/\1127.0.0.1:{PORT + 1}/' > /run/halab-copy.cfg
 systemd-run --unit halab-copy --collect -p Type=notify -p EnvironmentFile=-/etc/default/haproxy \
     -p RuntimeMaxSec=10min haproxy -Ws -f /run/halab-copy.cfg -p /run/halab-copy.pid"""
+#: What a drill's result calls the copy on a node.
+PLACE_OF_COPY = "{} after its next start"
 NO_COPY = "systemctl stop halab-copy; rm -f /run/halab-copy.*"
 #: Ends with 2 if HAProxy would listen nowhere. `haproxy -c` counts Debian's `stats socket` as a
 #: listener, so a second test goes without it. A masked unit names no file.
 TEST = f"""files=${{files:-/etc/haproxy/haproxy.cfg}}
 haproxy -c $(printf ' -f %%s' $files) || exit
 {TEXT} | haproxy -c -f /dev/stdin; test $? != 2 || exit 2"""
+
+
+def read_haproxy_files(node: Node) -> str:
+    """Return the text of the files that HAProxy's unit names."""
+    return _for_unit(node, "haproxy", TEXT).stdout
 
 
 def haproxy_test(node: Node) -> Result:
@@ -121,13 +129,14 @@ def unbindable(node: Node, second: str) -> list[str]:
 
     `second` is keepalived's address.
     """
-    text = _for_unit(node, "haproxy", TEXT).stdout
+    text = read_haproxy_files(node)
     script = quote("SECOND=%s TEXT=%s\n", second, text) + BOOTED
     errors = agents.run_isolated(node, "Proxy", {}, script).stderr
     found = re.findall(r"Cannot assign requested address\) for \[([\d.]+):", errors)
     if not found or search_boot_scripts(node, NONLOCAL):
         return []
-    return [] if node.run("systemctl cat haproxy | grep -q '^[^#]*'%s", NONLOCAL).ok else found
+    unit_sets_it = node.run("systemctl cat haproxy | grep -q '^[^#]*'%s", NONLOCAL).ok
+    return [] if unit_sets_it else found
 
 
 @contextmanager
@@ -151,6 +160,7 @@ timeout $PATIENCE sh -c 'while kill -0 $0; do
 done' $pid
 rm -f /tmp/keepalived.data
 """
+#: Starts a copy of keepalived for `DUMP`.
 KEEPALIVED = """mount -t tmpfs trial /tmp || exit
 keepalived --dont-fork --no-syslog $ARGUMENTS < /dev/null >&2 & pid=$!
 """

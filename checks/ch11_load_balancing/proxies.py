@@ -25,6 +25,7 @@ from .chapter_11 import PAGE
 
 #: The name of a place -> the address at which a client reaches one HAProxy.
 Places = dict[str, str]
+#: The name of a place -> what went wrong there.
 Findings = dict[str, str]
 VIRTUAL = "the virtual IP"
 #: Seconds until a broken back end gets no requests: the task's 10, and time for our own requests.
@@ -40,8 +41,6 @@ CONSTRAINT = (
     '<expression id="halab-drill-node" attribute="#uname" operation="{}" value="{}"/>'
     "</rule></rsc_location>"
 )
-#: The place of a copy of a node's HAProxy, which has read the files as they are now.
-COPY = "{} after its next start"
 
 
 # -- every HAProxy ---------------------------------------------------------------------------------
@@ -80,7 +79,9 @@ def at_every_proxy(lab: Lab, test: Callable[[Places], Findings]) -> Findings:
         for node in lab:
             runs = copies.enter_context(next_start.haproxy_copy(node))
             if runs and is_listening(node.address, next_start.PORT, WAITS["fact"]):
-                places[COPY.format(node.name)] = f"{node.address}:{next_start.PORT}"
+                places[next_start.PLACE_OF_COPY.format(node.name)] = (
+                    f"{node.address}:{next_start.PORT}"
+                )
         found = test(places)
     if found or not hidden:
         return found
@@ -99,7 +100,7 @@ def unloaded(lab: Lab, found: Findings) -> str:
     holder = lab.holder()
     for node in lab:
         fails = node.name in found or (node.name == holder and VIRTUAL in found)
-        copy_fails = COPY.format(node.name) in found
+        copy_fails = next_start.PLACE_OF_COPY.format(node.name) in found
         if fails and not copy_fails and next_start.changed(node, "haproxy"):
             return f"the file of {node.name} has changed since its HAProxy read it"
     return ""
@@ -117,15 +118,15 @@ def _servers(lab: Lab, address: str) -> set[str | None]:
 def require_balanced(lab: Lab, places: Places, when: str = "") -> Findings:
     """Raise Mismatch unless all nodes soon get requests at each place. Returns no findings."""
 
-    def left_out() -> Findings:
+    def left_out() -> dict[str, _findings.IdleBackEnds]:
         found = {}
         for place, address in places.items():
             seen = _servers(lab, address)
             if idle := [node.name for node in lab if node.name not in seen]:
-                found[f"at {place}"] = f"no page of {', '.join(idle)}"
+                found[f"at {place}"] = _findings.IdleBackEnds(place, idle)
         return found
 
-    return require_soon(
+    require_soon(
         left_out,
         lambda found: not found,
         within="resource",
@@ -133,6 +134,7 @@ def require_balanced(lab: Lab, places: Places, when: str = "") -> Findings:
         command=f"curl http://{lab.virtual_ip}/",
         says=partial(_findings.unbalanced, lab),
     )
+    return {}
 
 
 # -- back ends that fail ---------------------------------------------------------------------------
@@ -259,7 +261,9 @@ def _follow(
 
     wait_for(arrived, WAITS[FOLLOWS], every=FAST_POLL)
     found = {}
-    for name, holders in {name: holder_names(side) for name, side in waiting.items()}.items():
+    # Look at both addresses first, because `_leaves` moves HAProxy again.
+    holders_by_mover = {name: holder_names(side) for name, side in waiting.items()}
+    for name, holders in holders_by_mover.items():
         if holders == [heir.name]:
             found[name] = f"{heir.name} took it, but a client gets no page there"
         elif len(holders) != 1:

@@ -40,6 +40,8 @@ CLONES = "Pacemaker Explained, Clones"
 MANUAL = "HAProxy's configuration manual, section 4"
 FILE = _findings.FILE
 NO_LOSS = "every request gets a page within 2 s"
+#: A resource -> the longest interval that the task allows for its monitor, in ms.
+LONGEST_INTERVALS = {"Web": 10_000, "Proxy": 60_000}
 #: A unit -> what starts its program, in a unit or in a script. `haproxy -c` only reads the file.
 STARTS = {
     "apache2": STARTS_APACHE,
@@ -77,7 +79,7 @@ def _require_clone(lab: Lab, cib: Element, name: str) -> effective.Resource:
 def _require_managed(lab: Lab, name: str, resource: effective.Resource, unit: str) -> None:
     """The cluster watches this resource, and systemd does not start it."""
     monitors = resource.monitors
-    longest = 10_000 if name == "Web" else 60_000
+    longest = LONGEST_INTERVALS[name]
     require(
         monitors and monitors[0].interval <= longest,
         expected=f"a monitor of {name} that runs often enough",
@@ -100,7 +102,9 @@ def _require_managed(lab: Lab, name: str, resource: effective.Resource, unit: st
 
 def _page_of(node: Node) -> str:
     server, answered = fetch(f"http://{node.address}:8080/", 2)
-    return "its page" if server == node.name else "something else" if answered else "no answer"
+    if server == node.name:
+        return "its page"
+    return "something else" if answered else "no answer"
 
 
 def _other_ports(node: Node) -> list[str]:
@@ -186,7 +190,7 @@ def test_configured(lab: Lab) -> None:
 
     def unbindable(node: Node) -> list[str]:
         found = next_start.unbindable(node, make_address(lab, two_addresses.VRRP))
-        return [f"it could not bind {one}" for one in found[:1]]
+        return [f"it could not bind {found[0]}"] if found else []
 
     require_on_every_node(
         lab,
@@ -261,7 +265,7 @@ def _require_none(
 ) -> None:
     """Report the findings of a drill, and name their places unless all HAProxies have the same."""
     observed: object = {f"at {place}": text for place, text in found.items()}
-    running = found.keys() - {proxies.COPY.format(node.name) for node in lab}
+    running = found.keys() - {next_start.PLACE_OF_COPY.format(node.name) for node in lab}
     if len(running) == len(lab.nodes) and len(set(found.values())) == 1:
         observed = next(iter(found.values()))
     command = "journalctl --unit haproxy"

@@ -43,7 +43,9 @@ def vrrp_holder(lab: Lab) -> Node:
     def steady() -> str | None:
         """A node that has just returned may take the address back after three packets."""
         first = other.holder()
-        last = first and stays(other.holder, lambda name: name == first, samples=10, every=0.5)
+        if not first:
+            return None
+        last = stays(other.holder, lambda name: name == first, samples=10, every=0.5)
         return first if first == last else None
 
     what = f"keepalived has put {other.virtual_ip} on one node"
@@ -89,7 +91,10 @@ def gaps(drill: Both) -> dict[str, float]:
 
 def most_holders(drill: Both) -> dict[str, int]:
     """The largest number of nodes that held each address at one moment."""
-    return {name: max(len(one.holders) for one in h.observations) for name, h in drill.items()}
+    most = {}
+    for name, history in drill.items():
+        most[name] = max(len(observation.holders) for observation in history.observations)
+    return most
 
 
 def draw_race(drill: Both) -> Picture:
@@ -107,7 +112,10 @@ def draw_holders(drill: Both, fault: str) -> Picture:
     colours = {"no holder": PALE, "one holder": lanes.GOOD_COLOUR, "several holders": BAD}
     drawn = []
     for name, history in drill.items():
-        events = [(one.at, list(colours)[min(len(one.holders), 2)]) for one in history.observations]
+        events = []
+        for observation in history.observations:
+            state = {0: "no holder", 1: "one holder"}.get(len(observation.holders))
+            events.append((observation.at, state or "several holders"))
         double = f"several holders for {history.double_seconds:.1f} s"
         title = f"{name}: {double if history.doubles else 'never several holders'}"
         drawn.append(lanes.Lane(title, lanes.shift_to_zero(history.fault_at, events)))

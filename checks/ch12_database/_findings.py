@@ -29,7 +29,7 @@ COLOCATIONS = "crm configure show type:colocation"
 # -- the data folders ------------------------------------------------------------------------------
 
 
-def unreadable(lab: Lab, identifiers: dict[str, list[str]]) -> Finding | None:
+def unreadable(lab: Lab, identifiers: dict[str, str]) -> Finding | None:
     """A database that postgres cannot read."""
     for node in lab:
         if not identifiers[node.name] and node.run(f"test -e {DATA}/global/pg_control").ok:
@@ -211,7 +211,7 @@ def stale(lab: Lab, behind: list[str]) -> Finding:
         query(lab.node(behind[0]).address, "select from rows limit 1")
     except StudentError as error:
         hint = f"{behind[0]} does not show the table: {error.seen}"
-        if "unlogged" in hint:
+        if "unlogged" in str(error.seen):  # PostgreSQL's own message
             sentence = add_cause(sentence, "the table `rows` is unlogged")
             hint = "such a table writes no WAL, so set it to logged"
     return Finding(sentence, hint, command=command)
@@ -228,7 +228,9 @@ def started_at_boot(node: Node, found: list[str]) -> Finding:
             command=f"cat {script}" if script.startswith("/") else f"systemctl cat {script}",
         )
     sentence = f"On {node.name}, systemd still starts {listed(units)} at boot."
-    names = units + ["postgresql@17-main"] * ("postgresql" in units)
+    names = list(units)
+    if "postgresql" in units:  # the unit of the one server may be enabled, too
+        names.append("postgresql@17-main")
     ask = "systemctl is-enabled %s"
     enabled = [one for one in names if node.run(ask, one).stdout.strip() == "enabled"]
     if not enabled:
@@ -239,16 +241,22 @@ def started_at_boot(node: Node, found: list[str]) -> Finding:
     return Finding(sentence, hint, f"`systemctl disable {' '.join(enabled)}`")
 
 
-def names_flaw(value: str, others: list[str]) -> tuple[str, str]:
-    """(what is wrong, the next step) for a wrong value of synchronous_standby_names."""
+def names_flaw(value: str, others: list[str]) -> Cause:
+    """Return what is wrong with this wrong synchronous_standby_names, and the next step.
+
+    `others` are the names of the standbys.
+    """
     if not value.strip():
-        return f"`{NAMES}` is empty, so no commit waits for a standby", "set it in a file in conf.d"
+        clause = f"`{NAMES}` is empty, so no commit waits for a standby"
+        return Cause(clause, "set it in a file in conf.d")
     has = f"`{NAMES}` is `{value}`"
     words = re.findall(r"[\w*]+", value.lower())
     lacking = [name for name in others if name not in words and "*" not in words]
     if lacking:
-        return f"{has}, which leaves out {listed(lacking)}", "list the names of all nodes in it"
-    return f"{has}, so the loss of one node stops all writes", "let it wait for only one standby"
+        clause = f"{has}, which leaves out {listed(lacking)}"
+        return Cause(clause, "list the names of all nodes in it")
+    clause = f"{has}, so the loss of one node stops all writes"
+    return Cause(clause, "let it wait for only one standby")
 
 
 def not_synchronous(node: Node, _: object, *, restarted: bool = False) -> Finding | None:
@@ -259,12 +267,13 @@ def not_synchronous(node: Node, _: object, *, restarted: bool = False) -> Findin
     value = written if restarted else query(node.address, f"show {NAMES}")[0][0]
     if not database.flaw_of(value, others):
         return None
-    wrong, step = names_flaw(value, others)
+    cause = names_flaw(value, others)
     if restarted:
-        hint = f"the running server has a good value, but would lose it at its next start: {step}"
-        return Finding(f"{where}, {wrong}.", hint)
-    hint = f"{step}, and reload; every node needs that, because each may become the primary"
-    sentence = f"{where}, {wrong}."
+        hint = "the running server has a good value, but would lose it at its next start: "
+        hint += cause.step
+        return Finding(f"{where}, {cause.clause}.", hint)
+    hint = f"{cause.step}, and reload; every node needs that, because each may become the primary"
+    sentence = f"{where}, {cause.clause}."
     if not database.flaw_of(written, others):
         sentence = add_cause(sentence, "the server has not loaded the good value from its files")
         hint = "reload each server"
@@ -283,11 +292,12 @@ def waiting_cause(lab: Lab, sentence: str, *, empty: bool) -> Finding:
             value = query(node.address, f"show {NAMES}")[0][0]
         except StudentError:
             continue
-        if database.flaw_of(value, others) and empty == (not value):
-            wrong, step = names_flaw(value, others)
+        is_empty = not value
+        if database.flaw_of(value, others) and is_empty == empty:
+            cause = names_flaw(value, others)
             return Finding(
-                f"On {node.name}, {wrong}. {sentence}",
-                f"{step} on every node, and reload",
+                f"On {node.name}, {cause.clause}. {sentence}",
+                f"{cause.step} on every node, and reload",
                 command=f"psql -h {node.name} -U app -c 'show {NAMES}'",
             )
     return Finding(sentence)

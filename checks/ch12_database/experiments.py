@@ -26,6 +26,7 @@ from .writer import Writer
 #: The table with which a cell cuts the replication.
 TABLE = "netdev halab_fault_replication"
 DRILLS = Series[failover.Rows]("drills")
+#: Succeeds if the first server runs, or the cluster has taken it over.
 STARTED = "pg_lsclusters | grep online || crm_resource --resource DbClone --locate"
 
 
@@ -70,10 +71,9 @@ def _time_of_the_cut(lab: Lab, ended: Event) -> float:
 
 
 @contextmanager
-def _writing(title: str, watch: Watch) -> Iterator[None]:
+def _writing(title: str, watch: Watch[Node]) -> Iterator[None]:
     """Let a client write through the crash that the cell causes."""
     lab, ended = watch.lab, Event()
-    assert isinstance(watch.prepared, Node)
     watch.variables["PRIMARY"] = watch.prepared.name
     with Writer(make_address(lab, PRIMARY)) as client, ThreadPoolExecutor(1) as pool:
         latency = failover.usual_latency(client)
@@ -95,12 +95,12 @@ def _writing(title: str, watch: Watch) -> Iterator[None]:
 def _rows(watch: Watch) -> dict[str, Fact]:
     rows = watch.measured
     lost = "A failover keeps only the rows that had reached a standby."
-    gap = "The cluster must notice the loss, fence the node, promote a standby, and move the "
+    gap = (
+        "The cluster must notice the loss, fence the node, promote a standby, and move the address."
+    )
     return {
         "lost": Fact("Is an acknowledged row missing?", rows.lost > 0, lost),
-        "seconds": Fact(
-            "How long can the client not write?", rows.gap if rows.heir else None, f"{gap}address."
-        ),
+        "seconds": Fact("How long can the client not write?", rows.gap if rows.heir else None, gap),
     }
 
 
@@ -121,7 +121,7 @@ def _all_crashes(watch: Watch) -> object:
     return failover.draw(DRILLS.results(watch))
 
 
-# None leaves a note for the undo: a crashed primary must not simply rejoin.
+# halab undoes none of these by itself, because a crashed primary must not simply rejoin.
 EXPERIMENTS = {
     "first start": skip_if_done(STARTED, "the server runs, or belongs to the cluster now", 1),
     "asynchronous": Look(

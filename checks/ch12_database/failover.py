@@ -35,6 +35,8 @@ from .writer import PATIENCE, Write, Writer, query
 SLOTS = "select slot_name from pg_replication_slots where slot_type = 'physical' and not temporary"
 #: Seconds for which the standbys get nothing before the power cut.
 BEHIND = 2
+#: So many rows must be acknowledged before the fault, and by the new primary.
+ROWS_BEFORE, ROWS_AFTER = 75, 50
 #: What the drill expects before it breaks anything.
 WRITES_AT_FIRST = "the primary acknowledges rows before the fault"
 COLOURS = {
@@ -93,7 +95,7 @@ def bring_back_standbys(server: Node) -> None:
 
 def usual_latency(client: Writer) -> float:
     """Let the client write for a while, and return its median time. Raises StudentError."""
-    before = _acknowledged(client, 75, since=0, within="resource")
+    before = _acknowledged(client, ROWS_BEFORE, since=0, within="resource")
     if not before:
         raise StudentError(WRITES_AT_FIRST, "it does not")
     return median(one.took for one in before)
@@ -104,7 +106,7 @@ def await_heir(client: Writer, off: float) -> None:
     progress_events.publish(
         progress_events.Step("now", "waiting for the fencing, and for a promotion")
     )
-    if later := _acknowledged(client, 50, since=off, within="failover"):
+    if later := _acknowledged(client, ROWS_AFTER, since=off, within="failover"):
         progress_events.report_step(f"{later[0].server} takes rows after {later[0].at - off:.0f} s")
 
 
@@ -147,10 +149,11 @@ def fates(client: Writer, cut: float, off: float, latency: float) -> Rows:
         lost = one.told == "acknowledged" and stored is not None and one.number not in stored
         events.append((one.at - off, "acknowledged, and lost" if lost else one.told))
     last = max(one.at for one in client.acknowledged() if one.at < off)
+    end_of_gap = later[0] if later else client.writes[-1]
     return Rows(
         events=events,
         acknowledged_alone=len(client.acknowledged(since=cut)) - len(later),
-        gap=(later or client.writes[-1:])[0].at - last,
+        gap=end_of_gap.at - last,
         latency=latency,
         heir=later[0].server if later else "",
     )

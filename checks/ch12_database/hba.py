@@ -49,8 +49,9 @@ def _place(kind: str, network: str, mask: str | None, client: str) -> int:
     if kind == "local" or not client:
         return YES if kind == "local" and not client else NO
     if mask:
-        one, other, bits = map(ip_address, (client, network, mask))
-        if one.version != other.version or (int(one) ^ int(other)) & int(bits):
+        address, prefix, netmask = map(ip_address, (client, network, mask))
+        is_outside = int(address) & int(netmask) != int(prefix) & int(netmask)
+        if address.version != prefix.version or is_outside:
             return NO
     # A client tries both with and without encryption.
     return YES if kind == "host" and (mask or network == "all") else MAYBE
@@ -59,7 +60,10 @@ def _place(kind: str, network: str, mask: str | None, client: str) -> int:
 def _database(names: list[str], database: str) -> int:
     if database == "replication":  # `all` does not match such a connection
         return YES if database in names else NO
-    return _name(names, database) or (MAYBE if {"sameuser", "samerole"} & set(names) else NO)
+    match = _name(names, database)
+    if match == NO and ("sameuser" in names or "samerole" in names):
+        return MAYBE
+    return match
 
 
 def _name(names: list[str], name: str) -> int:

@@ -16,6 +16,8 @@ from .database import cold_start, eager, in_cluster, missing, until_whole
 
 #: A file on the nodes' disks, from our power failure until its end. It outlives the kernel.
 BLACKOUT = "/var/lib/halab-blackout"
+#: We shorten a dc-deadtime of more than so many ms.
+LONGEST_DEADTIME = 30_000
 
 
 def announce(lab: Lab) -> None:
@@ -37,7 +39,7 @@ def _shorten_election(node: Node) -> None:
     """Chapter 07 accepts any long dc-deadtime, but a cold start waits for all of it."""
     option = "crm_attribute --type crm_config --name dc-deadtime"
     value = node.run(f"{option} --query --quiet").stdout.strip()
-    if value and pacemaker.parse_duration(value) > 30_000:
+    if value and pacemaker.parse_duration(value) > LONGEST_DEADTIME:
         node.check_output(f"{option} --update 20s")
         until.idle(node)
         print(f"Your dc-deadtime of {value} would delay the cold start, so we have set 20s.")

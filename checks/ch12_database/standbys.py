@@ -78,7 +78,8 @@ def settings(node: Node, *names: str) -> tuple[Settings, Settings]:
 def cannot_follow(node: Node, heirs: list[Node]) -> str:
     """Why a node could not stream from one of these as its primary; empty if it could."""
     now, later = settings(node, "primary_conninfo", "primary_slot_name")
-    for values in [now] if now == later else [now, later]:
+    variants = [now] if now == later else [now, later]
+    for values in variants:
         for heir in heirs:
             options = _towards(node, heir, values["primary_conninfo"])
             if not options:
@@ -128,7 +129,7 @@ def refuses_later(node: Node) -> str:
     for other in node.lab:
         if other is not node:
             options = _towards(other, node, on_disk(other, "primary_conninfo"))
-            if refusal := options and hba.refusal(node, other, options):
+            if options and (refusal := hba.refusal(node, other, options)):
                 return Problem(
                     f"its pg_hba.conf would not let {other.name} replicate: {refusal}",
                     "the server reads that file again at its next reload or start, so edit it now: "
@@ -145,9 +146,10 @@ def refuses_later(node: Node) -> str:
 
 def unfit(node: Node, primary: Node) -> str:
     """The setting that would keep a server from one of the two roles; empty if there is none."""
-    own = settings(node, "listen_addresses", *NEEDED, *LIMITS)
-    theirs = own if node is primary else settings(primary, *LIMITS)
-    for when, values, others in zip(("", "after its next start, "), own, theirs, strict=True):
+    now, later = settings(node, "listen_addresses", *NEEDED, *LIMITS)
+    primary_now, primary_later = (now, later) if node is primary else settings(primary, *LIMITS)
+    cases = (("", now, primary_now), ("after its next start, ", later, primary_later))
+    for when, values, others in cases:
         if not _listens(node, values["listen_addresses"]):
             return f"{when}listen_addresses is '{values['listen_addresses']}'"
         if flaw := flaw_of(values, others, len(node.lab.nodes) - 1):
@@ -157,10 +159,10 @@ def unfit(node: Node, primary: Node) -> str:
             differs = any(values[name] != others[name] for name in LIMITS)
             return Problem(when + flaw, hint if differs else "", command=WHERE.format("max_"))
     for name, allowed in NEEDED.items():
-        if own[1][name] not in allowed:
+        if later[name] not in allowed:
             step = f"set it to `{allowed[0]}`" if allowed[0] else "remove that setting"
             return Problem(
-                f"after its next start, {name} is {own[1][name]}",
+                f"after its next start, {name} is {later[name]}",
                 f"{step}, so that the server can take either role",
                 command=WHERE.format(name),
             )

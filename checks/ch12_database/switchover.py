@@ -11,12 +11,8 @@ def flaw_of_switch(node: Node, cib: Element, heir: str) -> str:
     """What would go wrong if this standby became the primary; empty if nothing."""
     graph = scheduler.compute_graph(node, copy_with_primary(cib, heir))
     steps = index_steps(graph)
-    if not steps.keys() >= {
-        ("DbIP", "stop"),
-        ("DbIP", "start"),
-        ("Db", "demote"),
-        ("Db", "promote"),
-    }:
+    needed = {("DbIP", "stop"), ("DbIP", "start"), ("Db", "demote"), ("Db", "promote")}
+    if not needed.issubset(steps):
         return "the address would stay behind"
     if steps["DbIP", "start"].get("on_node") != steps["Db", "promote"].get("on_node"):
         return "the address would go to a standby"

@@ -68,19 +68,20 @@ def test_healthy(lab: Lab) -> None:
 )
 def test_copies(lab: Lab) -> None:
     """All nodes have copies of one database, and all but one are standbys"""
-    identifier = f"cd /; runuser -u postgres -- {BIN}/pg_controldata {DATA} | grep 'system ident'"
-    found = lab.each(lambda node: node.run(identifier).stdout.split()[-1:])
-    first = found[lab.nodes[0].name]
-    others = {
-        name: "another one" if seen else "none that postgres can read"
-        for name, seen in found.items()
-    }
+    identifiers = lab.each(_read_system_identifier)
+    first = identifiers[lab.nodes[0].name]
+    differing = {}
+    for name, identifier in identifiers.items():
+        if not identifier:
+            differing[name] = "none that postgres can read"
+        elif identifier != first:
+            differing[name] = "another one"
     require(
-        first and all(seen == first for seen in found.values()),
+        not differing,
         expected="the same database system identifier on every node",
-        observed={name: others[name] for name in found if not first or found[name] != first},
+        observed=differing,
         command=f"runuser -u postgres -- {BIN}/pg_controldata {DATA}",
-        says=lambda: _findings.unreadable(lab, found),
+        says=lambda: _findings.unreadable(lab, identifiers),
     )
     require_on_every_node(
         lab,
@@ -94,9 +95,11 @@ def test_copies(lab: Lab) -> None:
     marked = lab.each(lambda node: node.run(f"test -e {DATA}/standby.signal").ok)
     asked = lab.nodes[0].run("cibadmin --query --xpath %s", "//primitive[@id='Db']")
     by_hand = asked.status == NO_SUCH_OBJECT
-    # The agent marks the primary, too, until it promotes it.
+    primaries = [name for name in marked if not marked[name]]
+    # The agent marks the primary as a standby, too, until it promotes it.
+    allowed_counts = (1,) if by_hand else (0, 1)
     require(
-        list(marked.values()).count(False) in ((1,) if by_hand else (0, 1)),
+        len(primaries) in allowed_counts,
         expected="standby.signal on all nodes but one",
         observed=marked,
         command=f"ls {DATA}",
@@ -118,6 +121,13 @@ def test_copies(lab: Lab) -> None:
             "`application_name` from cluster.conf",
         ),
     )
+
+
+def _read_system_identifier(node: Node) -> str:
+    """Return the number that all copies of one database share; empty without a database."""
+    command = f"cd /; runuser -u postgres -- {BIN}/pg_controldata {DATA} | grep 'system ident'"
+    words = node.run(command).stdout.split()
+    return words[-1] if words else ""
 
 
 def _require_stopped(nodes: list[Node]) -> None:
@@ -168,14 +178,17 @@ def test_roles(lab: Lab) -> None:
         }
         return seen | {f"{name} refuses the check": [said] for name, said in refusals.items()}
 
-    require_soon(
-        view,
-        lambda seen: (
+    def is_right(seen: dict[str, list[str]]) -> bool:
+        return (
             len(seen["the cluster runs Db on"]) == len(lab.nodes)
             and len(seen["writable"]) == 1
             and seen["writable"] == seen["it has promoted"]
             and not refusals
-        ),
+        )
+
+    require_soon(
+        view,
+        is_right,
         within="election",
         expected="Db on every node, and one promoted server that alone is writable",
         command="crm_mon -1 --inactive",
@@ -350,8 +363,9 @@ def test_stays_out(lab: Lab) -> None:
         # Debian's generator takes a missing file for `auto`. Only `disabled` forbids every start.
         mode = node.run(f"sed 's/#.*//' {CONFIG}/start.conf || echo auto").stdout.strip()
         others = find_starting_units(node, "postgresql@17-main", besides="postgresql.service")
-        own_unit = "multi-user.target" in others or others.intersection(units)
-        if (mode == "auto" and "postgresql.service" in units) or (own_unit and mode != "disabled"):
+        through_generator = mode == "auto" and "postgresql.service" in units
+        through_other_unit = "multi-user.target" in others or others.intersection(units)
+        if through_generator or (through_other_unit and mode != "disabled"):
             found.append("postgresql")
         return found
 

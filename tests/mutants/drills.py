@@ -172,7 +172,7 @@ def a_script_that_helps(lab: Lab) -> Iterator[None]:
     """A failover script outside the cluster adds the address on a node as soon as it does not
     answer.
     """
-    # The first power cut hits the holder, and the node behind it takes over (injected.power_cuts).
+    # The first power cut hits the holder, and the node behind it takes over (`cut_each_node`).
     node = lab.nodes[lab.nodes.index(holder(lab)) - 1]
     script = (
         f"while ping -q -c 1 -W 1 {lab.virtual_ip} > /dev/null; do sleep 0.2; done; "

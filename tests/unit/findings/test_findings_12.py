@@ -42,7 +42,7 @@ def test_the_wrong_constraint_is_named(old, new, said):
     ("value", "said"), [("", "empty"), ("ANY 1 (b)", "leaves out c"), ("2 (*)", "stops all writes")]
 )
 def test_each_wrong_list_of_standbys_has_its_own_sentence(value, said):
-    assert said in findings.names_flaw(value, ["b", "c"])[0]
+    assert said in findings.names_flaw(value, ["b", "c"]).clause
 
 
 def test_the_messages_of_a_normal_start_or_promotion_hide_no_error():
