@@ -1,4 +1,4 @@
-"""What the ACLs of a CIB let a user change (Pacemaker Explained, Access Control Lists).
+"""Work out what the ACLs of a CIB let a user change (Pacemaker Explained, Access Control Lists).
 
 A `deny` beats a `write` on the same element. It does not beat a `write` further down.
 """
@@ -8,23 +8,23 @@ from lxml import etree
 from halab.cluster.pacemaker import Element
 
 
-def writing_roles(cib: Element, user: str, groups: list[str]) -> list[str]:
-    """The roles that let this user change the configuration, as a member of these groups."""
-    roles = _roles(cib, user, groups)
+def list_writing_roles(cib: Element, user: str, groups: list[str]) -> list[str]:
+    """Return the roles that let this user change the configuration, as a member of these groups."""
+    roles = _find_roles(cib, user, groups)
     denied = []
     for role in roles.values():
-        denied += _paths(role, "deny")
-    found = []
+        denied += _list_paths(role, "deny")
+    writing = []
     for name, role in roles.items():
-        if any(_changes(cib, path, denied) for path in _paths(role, "write")):
-            found.append(name)
-    return found
+        if any(_reaches_configuration(cib, path, denied) for path in _list_paths(role, "write")):
+            writing.append(name)
+    return writing
 
 
-def _roles(cib: Element, user: str, groups: list[str]) -> dict[str, Element]:
-    """Description -> each role of a user. A user or group has a `name`, or else its `id`."""
+def _find_roles(cib: Element, user: str, groups: list[str]) -> dict[str, Element]:
+    """Return "the role NAME" -> its element, for each role of a user and of their groups."""
     defined = {role.get("id"): role for role in cib.iter("acl_role")}
-    found = {}
+    roles = {}
     for owner in cib.iter("acl_target", "acl_group"):
         name = owner.get("name") or owner.get("id")
         is_group = owner.tag == "acl_group"
@@ -34,44 +34,44 @@ def _roles(cib: Element, user: str, groups: list[str]) -> dict[str, Element]:
         group = f" of the group {name}" if is_group else ""
         for role in owner.iter("role"):
             if role.get("id") in defined:
-                found[f"the role {role.get('id')}{group}"] = defined[role.get("id")]
-    return found
+                roles[f"the role {role.get('id')}{group}"] = defined[role.get("id")]
+    return roles
 
 
-def _paths(role: Element, kind: str) -> list[str]:
-    """The permissions of one kind, each as an XPath expression."""
-    found = []
+def _list_paths(role: Element, kind: str) -> list[str]:
+    """Return the role's permissions of one kind, each as an XPath expression."""
+    paths = []
     for permission in role.iterfind(f"*[@kind='{kind}']"):
         path = f"//{permission.get('object-type', '*')}"
         if permission.get("reference"):
             path += f"[@id='{permission.get('reference')}']"
         if permission.get("attribute"):
             path += f"[@{permission.get('attribute')}]"
-        found.append(permission.get("xpath") or path)
-    return found
+        paths.append(permission.get("xpath") or path)
+    return paths
 
 
-def _changes(cib: Element, path: str, denied: list[str]) -> bool:
+def _reaches_configuration(cib: Element, path: str, denied: list[str]) -> bool:
     """Whether a `write` on this path reaches the configuration."""
     if path in denied:
         return False
     try:
-        matches = _matches(cib, path)
+        matches = _select_elements(cib, path)
     except etree.XPathError:
         return False  # it selects nothing for pacemaker, either
     if not matches:
         return "/status" not in path  # the user may create what would match
-    closed = set(cib.iterfind("status")) | set(cib.iterfind("status//*"))
+    excluded = set(cib.iterfind("status")) | set(cib.iterfind("status//*"))
     for other in denied:
         try:
-            closed |= _matches(cib, other)
+            excluded |= _select_elements(cib, other)
         except etree.XPathError:
             continue
-    return bool(matches - closed)
+    return bool(matches - excluded)
 
 
-def _matches(cib: Element, path: str) -> set[Element]:
-    """The elements that a path selects. An attribute stands for its element."""
+def _select_elements(cib: Element, path: str) -> set[Element]:
+    """Return the elements that a path selects. An attribute stands for its element."""
     selected = cib.getroottree().xpath(path)
     if not isinstance(selected, list):  # such as the number that `count(…)` gives
         return set()

@@ -18,13 +18,14 @@ from halab.lab.node import Node
 VOLATILE = "/run /tmp"
 #: The first process of a sandbox. It reaps orphans, and ends by itself if the checker dies.
 #: /run/systemd has the journal's socket.
-FIRST = f"""set -e
+INIT = f"""set -e
 for top in {VOLATILE}; do
     cd $top; mount -t tmpfs trial $top
     find . -xdev -type d -print0 | tar -c --null --no-recursion -T - 2> /dev/null | tar -xp -C $top
     if [ $top = /run ]; then mount --no-canonicalize --bind -o ro systemd /run/systemd; fi
 done
 cd /; echo prepared; exec &> /dev/null; sleep %s & wait $!"""
+#: Starts `INIT` in new namespaces, and prints its pid and the first line of its output.
 OPEN = """exec 3< <(
     exec setsid unshare --pid --mount-proc --fork --kill-child bash -c %s 2>&1 < /dev/null
 )
@@ -38,26 +39,29 @@ LIFETIME = 60 * WAITS["resource"]
 
 @dataclass(frozen=True)
 class Sandbox:
-    """`pid` is the process that holds the namespaces. Without one, commands run on the node."""
+    """Runs commands in the namespaces of the process `pid`; without one, on the node itself."""
 
     node: Node
     pid: str = ""
 
     def run(self, command: str, *args: object, timeout: float = LIMIT) -> Result:
-        """As `Node.run`."""
+        """Run a command in the sandbox. It takes the same arguments as `Node.run`."""
         if not self.pid:
             return self.node.run(command, *args, timeout=timeout)
         return self.node.run(ENTER, self.pid, self.pid, quote(command, *args), timeout=timeout)
 
 
 @contextmanager
-def sandbox(node: Node) -> Iterator[Sandbox]:
-    """Whatever starts in the sandbox ends with the block. Raises LabError if there is none."""
-    answer = node.check_output(OPEN, quote(FIRST, f"{seconds(LIFETIME):.0f}"))
-    pid, _, said = answer.strip().partition("\n")
+def open_sandbox(node: Node) -> Iterator[Sandbox]:
+    """Give the block a sandbox, and end whatever has started in it afterwards.
+
+    Raises LabError if the node cannot make one.
+    """
+    answer = node.check_output(OPEN, quote(INIT, f"{seconds(LIFETIME):.0f}"))
+    pid, _, first_line = answer.strip().partition("\n")
     try:
-        if said != "prepared":
-            raise LabError(f"a trial of the agent can be isolated on {node.name}", said)
+        if first_line != "prepared":
+            raise LabError(f"a trial of the agent can be isolated on {node.name}", first_line)
         yield Sandbox(node, pid)
     finally:
         node.run("kill -KILL %s", pid)

@@ -22,12 +22,12 @@ SWITCHED_OFF = ("standby", "maintenance", "maintenance-mode")
 DEFAULTS = {("target-role", "started"), ("is-managed", "true"), ("startup-fencing", "true")}
 #: The resource of a demonstration, which a backup may have or lack.
 LAMP = "Lamp"
-#: So many differences are named.
+#: The number of differences that a message names in each direction.
 SHOWN = 2
 
 
-def differences(text: str, cib: Element) -> str:
-    """How a backup differs from this CIB; empty if it does not."""
+def describe_differences(text: str, cib: Element) -> str:
+    """Say how the text of a backup differs from this CIB; empty if it does not."""
     for root in ("cib", "configuration"):
         try:
             backup = pacemaker.parse(text, root)
@@ -36,19 +36,19 @@ def differences(text: str, cib: Element) -> str:
             continue
     else:
         return "no XML of a whole configuration"
-    saved, now = settings(backup), settings(cib)
+    saved, current = list_settings(backup), list_settings(cib)
     parts = []
-    for verb, some in (("lacks", now - saved), ("still has", saved - now)):
-        if some:
-            first = sorted(some, key=lambda one: (len(one), one))[:SHOWN]
-            first = [_without_secrets(one, backup, cib) for one in first]
-            more = f" and {len(some) - SHOWN} more" if len(some) > SHOWN else ""
-            quoted = ", ".join(f"`{one}`" for one in first)
+    for verb, differing in (("lacks", current - saved), ("still has", saved - current)):
+        if differing:
+            shown = sorted(differing, key=lambda setting: (len(setting), setting))[:SHOWN]
+            shown = [_hide_secrets(setting, backup, cib) for setting in shown]
+            more = f" and {len(differing) - SHOWN} more" if len(differing) > SHOWN else ""
+            quoted = ", ".join(f"`{setting}`" for setting in shown)
             parts.append(f"it {verb} {quoted}{more}")
     return ", and ".join(parts)
 
 
-def _without_secrets(setting: str, *roots: Element) -> str:
+def _hide_secrets(setting: str, *roots: Element) -> str:
     """Hide the values of unknown parameters, and an alert's recipient, which may be a token."""
     for root in roots:
         for pair in root.iterfind(".//instance_attributes/nvpair"):
@@ -61,38 +61,39 @@ def _without_secrets(setting: str, *roots: Element) -> str:
     return redact_line(setting)
 
 
-def settings(root: Element) -> set[str]:
-    """One text for each thing that the configuration says, such as `Downloads port=8000`."""
-    found: set[str] = set()
+def list_settings(root: Element) -> set[str]:
+    """Return one text for each thing that a configuration says, such as `Downloads port=8000`."""
+    settings: set[str] = set()
     for configuration in root.iter("configuration"):
         for section in configuration:
-            _collect(section, str(section.tag), found)
-    return found
+            _collect(section, str(section.tag), settings)
+    return settings
 
 
-def _collect(parent: Element, place: str, found: set[str]) -> None:
+def _collect(parent: Element, place: str, settings: set[str]) -> None:
+    """Add to `settings` a text for each element below `parent`. Each begins with `place`."""
     for element in parent:
         if LAMP in (element.get("id"), element.get("rsc")):
             continue
         if element.tag == "nvpair" and element.get("name"):
             name, value = element.get("name", ""), element.get("value", "")
-            if _matters(name, value):
-                found.add(f"{place} {name}={value}")
+            if _is_relevant(name, value):
+                settings.add(f"{place} {name}={value}")
             continue
         words = [f"{key!s}={value!s}" for key, value in sorted(element.items()) if key != "id"]
         below = " ".join([place, *words])
         if element.tag in NAMED:
             name = f"{element.tag} {element.get('id')}"
             below = f"{place} {name}" if element.tag == "role" else name
-            members = [str(one.get("id")) for one in element.iterfind("primitive")]
-            found.add(" ".join([below, *words, *members]))
+            members = [str(member.get("id")) for member in element.iterfind("primitive")]
+            settings.add(" ".join([below, *words, *members]))
         elif words or str(element.tag).startswith("select_"):
             below = " ".join([place, str(element.tag), *words])
-            found.add(below)
-        _collect(element, below, found)
+            settings.add(below)
+        _collect(element, below, settings)
 
 
-def _matters(name: str, value: str) -> bool:
+def _is_relevant(name: str, value: str) -> bool:
     if name in SWITCHED_OFF:
         return pacemaker.parse_boolean(value)
     return name not in IGNORED and (name, value.lower()) not in DEFAULTS

@@ -1,4 +1,4 @@
-"""The experiments of chapter 10."""
+"""The experiments of chapter 10: what halab does around each cell with `--watch`."""
 
 from halab.cluster import pacemaker
 from halab.core.errors import StudentError
@@ -18,15 +18,15 @@ PINGS = 30
 #: Selects every constraint that names both resources.
 BOTH = '//constraints/*[.//@*="ClusterIP" and .//@*="WebSite"]'
 #: The two constraints that a cell deletes by name: their ids, and their XML.
-NAMES = {"website-with-ip", "apache-after-ip"}
-OURS = """<constraints>
+CONSTRAINT_IDS = {"website-with-ip", "apache-after-ip"}
+CONSTRAINTS = """<constraints>
 <rsc_colocation id="website-with-ip" score="INFINITY" rsc="WebSite" with-rsc="ClusterIP"/>
 <rsc_order id="apache-after-ip" kind="Mandatory" first="ClusterIP" then="WebSite"/>
 </constraints>"""
 
 
-def pingd(node: Node) -> str:
-    """The node's attribute `pingd`; empty if it has none."""
+def read_pingd(node: Node) -> str:
+    """Return the node's attribute `read_pingd`; empty if it has none."""
     query = "crm_attribute --node %s --name pingd --lifetime reboot --query --quiet"
     return node.run(query, node.name).stdout.strip()
 
@@ -34,7 +34,7 @@ def pingd(node: Node) -> str:
 def until_pinged(lab: Lab) -> None:
     """Wait until every node has reached the gateway."""
     eventually(
-        lambda: lab.each(pingd),
+        lambda: lab.each(read_pingd),
         lambda values: not {"", "0"} & set(values.values()),
         within="resource",
         what="every node has a pingd above 0",
@@ -42,7 +42,7 @@ def until_pinged(lab: Lab) -> None:
     until.idle(lab.nodes[0])
 
 
-def until_back(lab: Lab) -> None:
+def _wait_for_fenced_node(lab: Lab) -> None:
     """Wait until a fenced node has returned."""
     lab.close()
     if not wait_for_all_nodes(lab):
@@ -50,10 +50,13 @@ def until_back(lab: Lab) -> None:
     until_pinged(lab)
 
 
-def jam_again(lab: Lab) -> None:
-    """Bring back the jammed lamp, if an earlier try has stopped it. Raises StudentError."""
+def _jam_lamp(lab: Lab) -> None:
+    """Let the resource Lamp run on the third node, and make its next stop fail.
+
+    An earlier try may have stopped it. Raises StudentError if the resource does not exist.
+    """
     first, last = lab.nodes[0], lab[3]
-    until_back(lab)
+    _wait_for_fenced_node(lab)
     if pacemaker.cib(first).find(".//primitive[@id='Lamp']") is None:
         raise StudentError("the resource Lamp", "none", "run the cell above that makes it")
     if lab.where("Lamp") != last.name:
@@ -61,8 +64,11 @@ def jam_again(lab: Lab) -> None:
     last.check_output("touch /run/jam")
 
 
-def _our_constraints(lab: Lab) -> None:
-    """Chapter 05 accepts any names, and a group, but the cell deletes two constraints by name."""
+def _install_named_constraints(lab: Lab) -> None:
+    """Tie WebSite to ClusterIP with the two constraints that the cell deletes by name.
+
+    The student may have other names, or a group, because chapter 05 accepts those.
+    """
     first = lab.nodes[0]
     cib = pacemaker.cib(first)
     for group in cib.iterfind("configuration/resources/group"):
@@ -74,13 +80,13 @@ def _our_constraints(lab: Lab) -> None:
         values = {value for element in constraint.iter() for value in element.values()}
         if {"ClusterIP", "WebSite"} <= values:
             ties.add(constraint.get("id"))
-    if ties != NAMES:
+    if ties != CONSTRAINT_IDS:
         first.check_output("cibadmin --delete-all --force --xpath %s", BOTH)
-        first.check_output("cibadmin --create --scope constraints --xml-text %s", OURS)
+        first.check_output("cibadmin --create --scope constraints --xml-text %s", CONSTRAINTS)
         announce("tied WebSite to ClusterIP with the two constraints that this cell names")
 
 
-def _after_the_update(watch: Watch) -> dict[str, Fact]:
+def _report_rolling_update(watch: Watch) -> dict[str, Fact]:
     moves = max(len(watch.history.servers) - 1, 0)
     why = "It moves only when its own node leaves, and then to a node that is already updated."
     return {
@@ -89,27 +95,28 @@ def _after_the_update(watch: Watch) -> dict[str, Fact]:
     }
 
 
-def _on_the_first(lab: Lab) -> None:
+def _serve_on_first_node(lab: Lab) -> None:
     until_pinged(lab)
     bring_service_to(lab[1])
 
 
-def _moves(watch: Watch) -> dict[str, Fact]:
+def _report_move(watch: Watch) -> dict[str, Fact]:
     why = "It does if a rule bans it from a node whose pingd is 0."
     return {"moves": Fact("Does the site move?", watch.server not in (None, watch.home), why)}
 
 
-def _nobody_pings(watch: Watch) -> bool:
-    return set(watch.lab.each(pingd).values()) == {"0"} and is_idle(watch) and not watch.server
+def _has_site_stopped(watch: Watch) -> bool:
+    return set(watch.lab.each(read_pingd).values()) == {"0"} and is_idle(watch) and not watch.server
 
 
-def _page(watch: Watch) -> dict[str, Fact]:
+def _report_page(watch: Watch) -> dict[str, Fact]:
     why = "A rule with -inf holds even when no other node is left."
     return {"page": Fact("Is the page still served?", bool(watch.server), why)}
 
 
-def _jammed(lab: Lab) -> int | None:
-    jam_again(lab)
+def _prepare_failed_stop(lab: Lab) -> int | None:
+    """Jam the lamp, and return a number that changes when the third node's machine restarts."""
+    _jam_lamp(lab)
     return lab.hypervisor.pid(lab[3].name)
 
 
@@ -117,19 +124,21 @@ def _is_fenced(watch: Watch[int | None]) -> bool:
     return watch.lab.hypervisor.pid(watch.lab[3].name) != watch.prepared
 
 
-def _fenced(watch: Watch[int | None]) -> dict[str, Fact]:
+def _report_fencing(watch: Watch[int | None]) -> dict[str, Fact]:
     why = "Only a power cut makes certain that a resource has stopped."
     return {"fenced": Fact("Does the node lose its power?", _is_fenced(watch), why)}
 
 
 EXPERIMENTS = {
-    "no constraints": Look(_our_constraints, over=is_idle),
+    "no constraints": Look(_install_named_constraints, over=is_idle),
     "one node without pings": Experiment(
-        _on_the_first, over=has_moved, facts=_moves, undo=delete_rules, patience=PINGS
+        _serve_on_first_node, over=has_moved, facts=_report_move, undo=delete_rules, patience=PINGS
     ),
-    "no pings at all": Experiment(over=_nobody_pings, facts=_page, continues=True, patience=PINGS),
+    "no pings at all": Experiment(
+        over=_has_site_stopped, facts=_report_page, continues=True, patience=PINGS
+    ),
     "pings again": Experiment(continues=True, draws=False, noted=False, patience=PINGS),
-    "failed stop": Look(_jammed, over=_is_fenced, facts=_fenced),
-    "afterwards": Look(until_back),
-    "rolling update": Experiment(_on_the_first, over=is_whole, facts=_after_the_update),
+    "failed stop": Look(_prepare_failed_stop, over=_is_fenced, facts=_report_fencing),
+    "afterwards": Look(_wait_for_fenced_node),
+    "rolling update": Experiment(_serve_on_first_node, over=is_whole, facts=_report_rolling_update),
 }

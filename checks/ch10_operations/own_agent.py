@@ -14,7 +14,7 @@ from halab.core.timeouts import WAITS, eventually, seconds
 from halab.lab.node import Node
 
 from ..common.facts import search_boot_scripts
-from .agent_sandbox import VOLATILE, Sandbox, sandbox
+from .agent_sandbox import VOLATILE, Sandbox, open_sandbox
 
 AGENT = "/usr/lib/ocf/resource.d/course/Downloads"
 #: A port that neither the student's resource nor anything else uses.
@@ -90,33 +90,33 @@ STOP_FAILS = Flaw(
 )
 
 
-def flaw(node: Node) -> Flaw | None:
-    """The first flaw of the agent on this node. Leaves no program at the port."""
-    found = node.run("test -x %s && cat %s", AGENT, AGENT)
-    if not found.ok:
+def find_flaw(node: Node) -> Flaw | None:
+    """Return the first flaw of the agent on this node. No program stays at the port."""
+    agent_file = node.run("test -x %s && cat %s", AGENT, AGENT)
+    if not agent_file.ok:
         return Flaw(
             f"{AGENT} is missing, or not executable", "put the agent on every node, with mode 755"
         )
-    if USES_SYSTEMD.search(found.stdout):
+    if USES_SYSTEMD.search(agent_file.stdout):
         try:
-            return _in_use(Sandbox(node))
+            return _try_agent(Sandbox(node))
         finally:
-            _act(Sandbox(node), "stop")
+            _run_action(Sandbox(node), "stop")
             node.run(f"fuser --kill {PORT}/tcp")
-    with sandbox(node) as box:
-        return _in_use(box, found.stdout)
+    with open_sandbox(node) as box:
+        return _try_agent(box, agent_file.stdout)
 
 
-def _in_use(box: Sandbox, text: str = "") -> Flaw | None:
+def _try_agent(box: Sandbox, text: str = "") -> Flaw | None:
     """With the agent's `text`, also try a start as after a boot."""
-    found = _described(box) or _tested(box) or _observed(box)
-    if found and not found.after_death:
-        return found
-    return _booted(box, text) or found
+    flaw = _check_meta_data(box) or _run_tester(box) or _check_port(box)
+    if flaw and not flaw.after_death:
+        return flaw
+    return _check_after_boot(box, text) or flaw
 
 
-def complaint(output: str) -> Flaw | None:
-    """The first complaint in the output of `TESTER`."""
+def parse_complaint(output: str) -> Flaw | None:
+    """Return the first complaint in the output of `TESTER`; None if the agent has passed."""
     lines = output.splitlines()
     if any(line.endswith(" passed all tests") for line in lines):
         return None
@@ -130,12 +130,16 @@ def complaint(output: str) -> Flaw | None:
             "ocf-tester waits until the action has ended, and until no program has its output open",
             "run that action by hand with `| cat` after it, and look at `ps -ef` meanwhile",
         )
-    said = [line for line in lines if not line.startswith("+")]
-    return Flaw(f"ocf-tester ended with: {said[-1] if said else 'no output'}")
+    messages = [line for line in lines if not line.startswith("+")]
+    return Flaw(f"ocf-tester ended with: {messages[-1] if messages else 'no output'}")
 
 
-def _described(box: Sandbox) -> Flaw | None:
-    """ocf-tester blames the file's mode for any failure of meta-data, and passes any parameter."""
+def _check_meta_data(box: Sandbox) -> Flaw | None:
+    """Return a flaw of the action meta-data, if it has one.
+
+    ocf-tester is of no help here: it blames the file's mode for any failure, and passes any
+    parameter.
+    """
     answer = box.run(META_DATA, f"{seconds(WAIT):g}", AGENT)
     if not answer.ok:
         error = answer.stderr.strip().partition("\n")[0] or f"exit status {answer.status}"
@@ -150,50 +154,56 @@ def _described(box: Sandbox) -> Flaw | None:
     return None
 
 
-def _tested(box: Sandbox) -> Flaw | None:
+def _run_tester(box: Sandbox) -> Flaw | None:
+    """Run ocf-tester, and return its first complaint."""
     limit = f"{seconds(WAIT):g}"
-    found = complaint(box.run(TESTER, PORT, AGENT, limit, timeout=ACTIONS * WAITS[WAIT]).stdout)
-    if found and found.seen.startswith("rc=") and _outlives_stop(box):
+    flaw = parse_complaint(
+        box.run(TESTER, PORT, AGENT, limit, timeout=ACTIONS * WAITS[WAIT]).stdout
+    )
+    if flaw and flaw.seen.startswith("rc=") and _outlives_stop(box):
         # The old program has kept the port, so the next one died, and ocf-tester blamed monitor.
         return LEAVES_PROGRAM
-    return found
+    return flaw
 
 
 def _outlives_stop(box: Sandbox) -> bool:
-    """Whether ocf-tester has left a program, and stop is to blame: start and monitor work."""
-    if not box.run(f"fuser --kill {PORT}/tcp").ok or not _port_becomes(box, used=False):
+    """Tell whether ocf-tester has left a program behind because stop does not end it."""
+    if not box.run(f"fuser --kill {PORT}/tcp").ok or not _await_port(box, used=False):
         return False
-    works = _act(box, "start") and _port_becomes(box, used=True) and _becomes_well(box)
-    return works and _act(box, "stop") and not _port_becomes(box, used=False)
+    works = _run_action(box, "start") and _await_port(box, used=True) and _await_good_monitor(box)
+    return works and _run_action(box, "stop") and not _await_port(box, used=False)
 
 
-def _observed(box: Sandbox) -> Flaw | None:
-    """Compare the port with what the agent has reported. ocf-tester has stopped the agent."""
-    if not _port_becomes(box, used=False):
+def _check_port(box: Sandbox) -> Flaw | None:
+    """Start, kill and stop the program, and compare the port with what the agent reports.
+
+    ocf-tester has run before, so the agent should be stopped.
+    """
+    if not _await_port(box, used=False):
         return LEAVES_PROGRAM
-    started = _act(box, "start")
-    if not _port_becomes(box, used=True):
+    started = _run_action(box, "start")
+    if not _await_port(box, used=True):
         return IGNORES_PORT if started else NEEDS_TESTER
-    found = _killed(box)
-    return found if _port_becomes(box, used=False) else LEAVES_PROGRAM
+    flaw = _check_death(box)
+    return flaw if _await_port(box, used=False) else LEAVES_PROGRAM
 
 
-def _booted(box: Sandbox, text: str) -> Flaw | None:
-    """Remove each folder that the agent names and that no boot makes. Does the agent still work?"""
+def _check_after_boot(box: Sandbox, text: str) -> Flaw | None:
+    """Remove each folder that the agent names and that no boot makes, and try the agent again."""
     if not text:
         return None
     lost: list[str] = []
     for folder in box.run(FOLDERS).stdout.splitlines():
         name = re.escape(folder.rpartition("/")[2])
         is_named = re.search(rf"(?m)^[^#\n]*/{name}(?![\w.-])", text)  # not only in a comment
-        if not is_named or _within(folder, lost):
+        if not is_named or _is_inside(folder, lost):
             continue
         if not search_boot_scripts(box.node, name) and box.run(AS_AFTER_BOOT, folder).ok:
             lost.append(folder)
     if not lost:
         return None
-    works = _act(box, "start") and _port_becomes(box, used=True) and _becomes_well(box)
-    if works and _act(box, "stop") and _port_becomes(box, used=False):
+    works = _run_action(box, "start") and _await_port(box, used=True) and _await_good_monitor(box)
+    if works and _run_action(box, "stop") and _await_port(box, used=False):
         return None
     return Flaw(
         f"it works only while {' and '.join(lost)} is there, and nothing makes that at boot",
@@ -201,41 +211,47 @@ def _booted(box: Sandbox, text: str) -> Flaw | None:
     )
 
 
-def _within(folder: str, others: list[str]) -> bool:
+def _is_inside(folder: str, others: list[str]) -> bool:
     return any(folder.startswith(f"{other}/") for other in others)
 
 
-def _killed(box: Sandbox) -> Flaw | None:
-    """Kill the program, and do what the cluster would do. Its drill tries only one node."""
+def _check_death(box: Sandbox) -> Flaw | None:
+    """Kill the program, and return a flaw of the monitor or the stop that the cluster would run.
+
+    This covers every node, whereas the drill with the real resource tries only one.
+    """
     killed = set(box.run(f"fuser --kill {PORT}/tcp").stdout.split())
 
-    def revived() -> bool:
-        """The agent may start a supervisor, which brings the program back by itself."""
+    def is_revived() -> bool:
+        """Tell whether a supervisor that the agent has started has brought the program back."""
         return bool(set(box.run(f"fuser {PORT}/tcp").stdout.split()) - killed)
 
-    noticed = _soon(lambda: not _act(box, "monitor") or revived(), "daemon")
-    stopped = _act(box, "stop")
+    noticed = _holds_soon(lambda: not _run_action(box, "monitor") or is_revived(), "daemon")
+    stopped = _run_action(box, "stop")
     if not noticed:
         return MISSES_DEATH
     return None if stopped else STOP_FAILS
 
 
-def _act(box: Sandbox, action: str) -> bool:
+def _run_action(box: Sandbox, action: str) -> bool:
+    """Run one action of the agent, and tell whether it has succeeded."""
     return box.run(ACTION, PORT, f"{seconds(WAIT):g}", AGENT, action).ok
 
 
-def _becomes_well(box: Sandbox) -> bool:
-    return _soon(lambda: _act(box, "monitor"), "daemon")
+def _await_good_monitor(box: Sandbox) -> bool:
+    return _holds_soon(lambda: _run_action(box, "monitor"), "daemon")
 
 
-def _port_becomes(box: Sandbox, *, used: bool) -> bool:
-    def right() -> bool:
+def _await_port(box: Sandbox, *, used: bool) -> bool:
+    """Wait until the port is in use, or free, and tell whether that has happened in time."""
+
+    def is_as_wanted() -> bool:
         return bool(box.node.check_output(f"ss -Hltn sport = :{PORT}").strip()) == used
 
-    return _soon(right, WAIT if used else "daemon")
+    return _holds_soon(is_as_wanted, WAIT if used else "daemon")
 
 
-def _soon(state: Callable[[], bool], within: str) -> bool:
+def _holds_soon(state: Callable[[], bool], within: str) -> bool:
     with suppress(DeadlinePassed):
         return eventually(state, within=within, every=0.2)
     return False

@@ -1,4 +1,4 @@
-"""Tell the student's alert agents of chapter 10 about events that no drill causes.
+"""Call the student's alert agents of chapter 10 with events that no drill causes.
 
 The agents run as pacemaker runs them (Pacemaker Explained, Alerts), but they write into a scratch
 file that hides the log: the student's log gets no invented event.
@@ -56,65 +56,68 @@ class Call(NamedTuple):
     kinds: frozenset[str]
 
 
-def calls(cib: Element) -> list[Call]:
-    """Every call that an event can cause."""
-    found = []
+def list_calls(cib: Element) -> list[Call]:
+    """Return a call for each enabled recipient of each enabled alert."""
+    calls = []
     for alert in cib.iterfind("./configuration/alerts/alert"):
-        chosen = {one.tag for one in alert.iterfind("select/*")}
-        kinds = frozenset(kind for kind, tag in FILTERS.items() if tag in chosen or not chosen)
+        filters = {element.tag for element in alert.iterfind("select/*")}
+        kinds = frozenset(kind for kind, tag in FILTERS.items() if tag in filters or not filters)
         for recipient in alert.findall("recipient") or [alert]:
-            if _enabled(alert) and _enabled(recipient):
-                variables = _pairs(alert, "instance") | _pairs(recipient, "instance")
+            if _is_enabled(alert) and _is_enabled(recipient):
+                variables = _read_attributes(alert, "instance") | _read_attributes(
+                    recipient, "instance"
+                )
                 if recipient is not alert:
                     variables["CRM_alert_recipient"] = recipient.get("value", "")
-                found.append(Call(alert.get("path", ""), variables, kinds))
-    return found
+                calls.append(Call(alert.get("path", ""), variables, kinds))
+    return calls
 
 
-def _pairs(element: Element, which: str) -> dict[str, str]:
+def _read_attributes(element: Element, which: str) -> dict[str, str]:
+    """Return name -> value of an element's `instance` or `meta` attributes."""
     pairs = element.iterfind(f"{which}_attributes/nvpair[@name]")
     return {pair.get("name", ""): pair.get("value", "") for pair in pairs}
 
 
-def _enabled(element: Element) -> bool:
-    return pacemaker.parse_boolean(_pairs(element, "meta").get("enabled", "true"))
+def _is_enabled(element: Element) -> bool:
+    return pacemaker.parse_boolean(_read_attributes(element, "meta").get("enabled", "true"))
 
 
-def unselected(known: list[Call]) -> list[str]:
-    """The kinds of events that no alert gets."""
-    return [kind for kind in FILTERS if not any(kind in call.kinds for call in known)]
+def list_unselected_kinds(calls: list[Call]) -> list[str]:
+    """Return the kinds of events that no alert gets."""
+    return [kind for kind in FILTERS if not any(kind in call.kinds for call in calls)]
 
 
-def volatile(node: Node, known: list[Call]) -> list[str]:
-    """The agents that lie in memory, and so are gone after a boot."""
-    paths = sorted({call.path for call in known})
+def list_volatile_agents(node: Node, calls: list[Call]) -> list[str]:
+    """Return the paths of the agents that lie in memory, and so are gone after a boot."""
+    paths = sorted({call.path for call in calls})
     return [path for path in paths if node.run("stat -f -c %%T %s", path).stdout == "tmpfs\n"]
 
 
-def script(name: str, known: list[Call]) -> str:
-    """A script that prints, for each of `EVENTS` on the node `name`, the number of its lines."""
+def build_script(name: str, calls: list[Call]) -> str:
+    """Return a script that prints how many lines each of `EVENTS` gets on the node `name`."""
     text, limit = PREPARE, f"{seconds('resource'):g}"
     for event in EVENTS.values():
-        told = {f"CRM_alert_{key}": value for key, value in (COMMON | event).items()}
-        told["CRM_alert_node"] = name
-        for call in known:
+        variables = {f"CRM_alert_{key}": value for key, value in (COMMON | event).items()}
+        variables["CRM_alert_node"] = name
+        for call in calls:
             if event["kind"] in call.kinds:
-                words = [f"{key}={value}" for key, value in (told | call.variables).items()]
+                words = [f"{key}={value}" for key, value in (variables | call.variables).items()]
                 words.append(call.path)
                 text += quote(CALL + " %s" * len(words) + CALLED, limit, *words, limit)
         text += COUNT
     return text
 
 
-def miscounted(node: Node, known: list[Call]) -> str:
-    """The events that do not get exactly one line on this node; empty if there is none."""
-    limit = len(EVENTS) * (len(known) + 1) * WAITS["resource"]
-    answer = node.run("unshare --mount bash -c %s", script(node.name, known), timeout=limit)
-    return judged(answer.stdout.split())
+def find_miscounted_events(node: Node, calls: list[Call]) -> str:
+    """Say which events do not get exactly one line on this node; empty if all do."""
+    limit = len(EVENTS) * (len(calls) + 1) * WAITS["resource"]
+    answer = node.run("unshare --mount bash -c %s", build_script(node.name, calls), timeout=limit)
+    return describe_wrong_counts(answer.stdout.split())
 
 
-def judged(counts: list[str]) -> str:
-    """The same, from the output of `script`."""
+def describe_wrong_counts(counts: list[str]) -> str:
+    """Say which events did not get exactly one line. `counts` is the output of the script."""
     lines = dict(zip(EVENTS, counts, strict=False))
     if lines.get(KNOWN, "0") == "0":
         return ""  # the lines take a way that the trial cannot see, such as syslog

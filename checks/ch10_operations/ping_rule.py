@@ -1,4 +1,4 @@
-"""What the ping rule of chapter 10 would do on each node, as the scheduler computes it."""
+"""Work out what the student's ping rule of chapter 10 would do on each node."""
 
 from ipaddress import ip_address
 
@@ -12,8 +12,8 @@ ADDRESS = "ClusterIP"
 DAMPEN = "5s"
 
 
-def stays_on(node: Node, cib: Element) -> bool:
-    """Whether the site, once it runs on this node, would stay there when its pingd falls to 0."""
+def would_stay_on(node: Node, cib: Element) -> bool:
+    """Tell whether the site, once it runs on this node, would stay when its pingd falls to 0."""
     placed = scheduler.only_on(scheduler.copy_without_history(cib, "Site"), "Site", node.name)
     if scheduler.simulate(node, placed).after({}).get(ADDRESS) != node.name:
         return False  # it never gets there, which is the finding of another check
@@ -26,29 +26,31 @@ def stays_on(node: Node, cib: Element) -> bool:
     return scheduler.simulate(node, cut_off).after({ADDRESS: node.name})[ADDRESS] == node.name
 
 
-def own_hosts(lab: Lab, node: Node, cib: Element) -> str:
+def find_cluster_only_hosts(lab: Lab, node: Node, cib: Element) -> str:
     """The hosts that this node pings, if all of them are the cluster itself; otherwise empty."""
-    ours = {str(lab.virtual_ip), *(str(one.address) for one in lab)}
+    cluster_addresses = {str(lab.virtual_ip), *(str(member.address) for member in lab)}
     hosts = []
-    for ping in _pings(node, cib):
+    for ping in _list_ping_resources(node, cib):
         hosts += ping.params.get("host_list", "").split()
     for host in hosts:
-        found = node.run("getent ahosts %s", host).stdout.split()
-        if not found or not (found[0] in ours or ip_address(found[0]).is_loopback):
+        addresses = node.run("getent ahosts %s", host).stdout.split()
+        if not addresses or not (
+            addresses[0] in cluster_addresses or ip_address(addresses[0]).is_loopback
+        ):
             return ""
     return " ".join(hosts)
 
 
-def delay(node: Node, cib: Element) -> float:
-    """The seconds that pingd can stay as it is after a loss; 0 if nothing repeats the pings."""
+def compute_delay(node: Node, cib: Element) -> float:
+    """Return how many seconds pingd may take to notice a loss; 0 if nothing repeats the pings."""
     delays = []
-    for ping in _pings(node, cib):
+    for ping in _list_ping_resources(node, cib):
         if ping.monitors:
             dampen = pacemaker.parse_duration(ping.params.get("dampen", DAMPEN))
             delays.append((ping.monitors[0].interval + dampen) / 1000)
     return min(delays, default=0)
 
 
-def _pings(node: Node, cib: Element) -> list[effective.Resource]:
-    known = effective.resources(node, cib, node.name).values()
-    return [resource for resource in known if resource.agent == "ocf:pacemaker:ping"]
+def _list_ping_resources(node: Node, cib: Element) -> list[effective.Resource]:
+    resources = effective.resources(node, cib, node.name).values()
+    return [resource for resource in resources if resource.agent == "ocf:pacemaker:ping"]

@@ -46,21 +46,21 @@ def test_healthy(lab: Lab) -> None:
     require_healthy(*lab)
     require_invariants(lab)
 
-    def rivals(node: Node) -> list[str]:
-        found = [f"{name} starts Apache" for name in search_boot_scripts(node, STARTS_APACHE)]
+    def list_rivals(node: Node) -> list[str]:
+        starters = [f"{name} starts Apache" for name in search_boot_scripts(node, STARTS_APACHE)]
         for name in search_boot_scripts(node, STARTS_FILES):
-            found.append(f"{name} starts http.server")
-        return found
+            starters.append(f"{name} starts http.server")
+        return starters
 
     require_on_every_node(
         lab,
-        rivals,
+        list_rivals,
         [],
         within="now",
         expected="at boot, nothing but the cluster starts a part of the site",
         command="systemctl list-dependencies",
-        says=lambda node, found: Finding(
-            f"On {node.name}, {found[0]} at boot, although only the cluster may start it.",
+        says=lambda node, starters: Finding(
+            f"On {node.name}, {starters[0]} at boot, although only the cluster may start it.",
             "disable that start, or the service runs twice after a boot",
             "`systemctl disable UNIT` on that node",
         ),
@@ -79,7 +79,7 @@ def test_group(cib: Element) -> None:
         expected="a group Site with ClusterIP before WebSite",
         observed=f"its members: {', '.join(map(str, members))}" if members else "no such group",
         command="crm configure show Site",
-        says=lambda: _findings.group(members),
+        says=lambda: _findings.explain_group_order(members),
     )
     loose = []
     for pair in cib.iterfind(".//group[@id='Site']/meta_attributes/nvpair"):
@@ -109,16 +109,16 @@ def test_ping(lab: Lab, cib: Element) -> None:
     """Every node reports that it reaches the gateway"""
     require_on_every_node(
         lab,
-        lambda node: chapter_10.pingd(node) not in ("", "0"),
+        lambda node: chapter_10.read_pingd(node) not in ("", "0"),
         True,
         within="resource",
         expected="an attribute pingd above 0",
         command="crm_mon -1 --include attributes",
-        says=lambda node, _: _findings.no_ping(node, cib),
+        says=lambda node, _: _findings.explain_missing_pingd(node, cib),
     )
     require_on_every_node(
         lab,
-        lambda node: ping_rule.own_hosts(lab, node, cib),
+        lambda node: ping_rule.find_cluster_only_hosts(lab, node, cib),
         "",
         within="now",
         expected="a host_list with the gateway",
@@ -149,18 +149,18 @@ def test_connected(lab: Lab, cib: Element, cut_off: bool) -> None:
     """The site leaves a node without a gateway, and avoids one without a result"""
     first, command = lab.nodes[0], "crm configure show type:location"
     # The drill tries only the node that serves.
-    stays = lab.each(lambda node: ping_rule.stays_on(node, cib))
+    stays = lab.each(lambda node: ping_rule.would_stay_on(node, cib))
     staying = [name for name in stays if stays[name]]
     require(
         not staying,
         expected="the site leaves a node whose pingd is 0",
         observed=f"it would stay on {', '.join(staying)}",
         command=command,
-        says=lambda: _findings.stays(cib, staying),
+        says=lambda: _findings.explain_staying(cib, staying),
     )
     # Rare pings pass the drill whenever the gateway goes silent just before one.
     expected = "the site leaves a node whose pings get no answer, within 30 s"
-    delay = ping_rule.delay(first, cib)
+    delay = ping_rule.compute_delay(first, cib)
     require(
         delay <= chapter_10.LIMIT,
         expected=expected,
@@ -187,14 +187,14 @@ def test_connected(lab: Lab, cib: Element, cut_off: bool) -> None:
         expected="the site waits until a node has the attribute pingd",
         observed="after a start of all nodes, it would start at once",
         command=command,
-        says=lambda: _findings.starts_early(cib),
+        says=lambda: _findings.explain_early_start(cib),
     )
 
 
 @pytest.fixture(scope="module")
 def flaws(lab: Lab) -> dict[str, own_agent.Flaw]:
     """A fixture, because the time limit of a check is too short for this on a busy machine."""
-    return {name: flaw for name, flaw in lab.each(own_agent.flaw).items() if flaw}
+    return {name: flaw for name, flaw in lab.each(own_agent.find_flaw).items() if flaw}
 
 
 @check(
@@ -205,19 +205,19 @@ def flaws(lab: Lab) -> dict[str, own_agent.Flaw]:
 )
 def test_agent_passes(flaws: dict[str, own_agent.Flaw]) -> None:
     """Your agent passes ocf-tester on every node"""
-    found = {name: flaw for name, flaw in flaws.items() if not flaw.after_death}
+    relevant = {name: flaw for name, flaw in flaws.items() if not flaw.after_death}
     command = f"ocf-tester -n test -o port={own_agent.PORT} {own_agent.AGENT}"
-    _require_none(found, expected="no complaint", command=command)
+    _require_no_flaws(relevant, expected="no complaint", command=command)
 
 
-def _require_none(flaws: dict[str, own_agent.Flaw], *, expected: str, command: str) -> None:
+def _require_no_flaws(flaws: dict[str, own_agent.Flaw], *, expected: str, command: str) -> None:
     observed = {name: flaw.seen for name, flaw in flaws.items()}
     require(
         not flaws,
         expected=expected,
         observed=observed,
         command=command,
-        says=lambda: _findings.agent(flaws),
+        says=lambda: _findings.explain_agent(flaws),
     )
 
 
@@ -234,15 +234,15 @@ def test_downloads(lab: Lab, cib: Element) -> None:
     if "Downloads" in members and chapter_10.has_files(lab):
         needs_met()
     last = effective.resources(first, cib, first.name).get(members[-1])
-    seen = f"{members[-1]} ({last.agent if last else 'it cannot start'})"
+    actual = f"{members[-1]} ({last.agent if last else 'it cannot start'})"
     wanted = "Downloads (ocf:course:Downloads)"
-    require(seen == wanted, expected=wanted, observed=seen, command="crm configure show Site")
+    require(actual == wanted, expected=wanted, observed=actual, command="crm configure show Site")
     require_soon(
         lambda: chapter_10.has_files(lab),
         within="resource",
         expected="an answer at port 8000 of the virtual IP",
         command=f"curl http://{lab.virtual_ip}:8000/",
-        says=lambda _: _findings.no_files(lab, cib),
+        says=lambda _: _findings.explain_no_files(lab, cib),
     )
     url = f"http://{lab.virtual_ip}:8000/{OFFERED}"
     require_soon(
@@ -277,8 +277,8 @@ def killed(lab: Lab, flaws: dict[str, own_agent.Flaw]) -> bool:
 def test_restarts(lab: Lab, cib: Element, flaws: dict[str, own_agent.Flaw], killed: bool) -> None:
     """When your program dies, the cluster brings it back"""
     expected = "the files are back within 30 s"
-    found = {name: flaw for name, flaw in flaws.items() if flaw.after_death}
-    _require_none(found, expected=expected, command="fuser --kill 8000/tcp")
+    relevant = {name: flaw for name, flaw in flaws.items() if flaw.after_death}
+    _require_no_flaws(relevant, expected=expected, command="fuser --kill 8000/tcp")
     # A rare monitor passes the drill whenever the program dies just before it.
     first = lab.nodes[0]
     resource = effective.resources(first, cib, first.name).get("Downloads")
@@ -299,7 +299,7 @@ def test_restarts(lab: Lab, cib: Element, flaws: dict[str, own_agent.Flaw], kill
         expected=expected,
         observed="no answer",
         command="fuser --kill 8000/tcp",
-        says=lambda: _findings.not_back(interval),
+        says=lambda: _findings.explain_no_restart(interval),
     )
 
 
@@ -323,7 +323,9 @@ def test_every_node(lab: Lab, toured: dict[str, str]) -> None:
         expected="the page and the files from each node, while the others are in standby",
         observed={node.name: "does not serve" for node in lab if node.name not in toured},
         command="crm node standby NODE",
-        says=lambda: _findings.not_served(lab, [one.name for one in lab if one.name not in toured]),
+        says=lambda: _findings.explain_not_served(
+            lab, [node.name for node in lab if node.name not in toured]
+        ),
     )
 
 
@@ -336,8 +338,8 @@ def test_every_node(lab: Lab, toured: dict[str, str]) -> None:
 )
 def test_alerts(lab: Lab, cib: Element, toured: dict[str, str]) -> None:
     """Each node writes a line when it starts a resource"""
-    calls = own_alert.calls(cib)
-    unheard = own_alert.unselected(calls) if calls else []
+    calls = own_alert.list_calls(cib)
+    unheard = own_alert.list_unselected_kinds(calls) if calls else []
     require(
         not unheard,
         expected="a line for each kind of event",
@@ -348,7 +350,7 @@ def test_alerts(lab: Lab, cib: Element, toured: dict[str, str]) -> None:
             "remove `select` from the alert, so that it gets these events, too",
         ),
     )
-    lacks = {name: chapter_10.alert_lacks(name, text) for name, text in toured.items()}
+    lacks = {name: chapter_10.describe_alert_gaps(name, text) for name, text in toured.items()}
     wrong = {name: lack for name, lack in lacks.items() if lack}
     expected = "a new line for the start of Downloads"
     require(
@@ -356,22 +358,22 @@ def test_alerts(lab: Lab, cib: Element, toured: dict[str, str]) -> None:
         expected=expected,
         observed=wrong,
         command=f"tail {chapter_10.LOG}",
-        says=lambda: _findings.alert_line(lab, calls, wrong),
+        says=lambda: _findings.explain_missing_alert(lab, calls, wrong),
     )
     require_on_every_node(
         lab,
-        lambda node: own_alert.miscounted(node, calls),
+        lambda node: own_alert.find_miscounted_events(node, calls),
         "",
         within="now",
         expected="one line per event",
         command="crm configure show type:alert",
-        says=lambda node, seen: Finding(
-            f"On {node.name}, your alert writes {seen}.", get_advice(seen).hint
+        says=lambda node, problem: Finding(
+            f"On {node.name}, your alert writes {problem}.", get_advice(problem).hint
         ),
     )
     require_on_every_node(
         lab,
-        lambda node: own_alert.volatile(node, calls),
+        lambda node: own_alert.list_volatile_agents(node, calls),
         [],
         within="now",
         expected="an alert agent that is still there after a boot",
@@ -393,7 +395,7 @@ def test_alerts(lab: Lab, cib: Element, toured: dict[str, str]) -> None:
 def test_viewer_reads(lab: Lab) -> None:
     """The user viewer sees the cluster's status on every node"""
 
-    def lacks(node: Node) -> str:
+    def find_problem(node: Node) -> str:
         answer = node.run(f"{AS_VIEWER}crm_mon -1 --inactive")
         if not answer.ok:
             return (answer.stderr or answer.stdout).strip().partition("\n")[0] or "crm_mon fails"
@@ -403,11 +405,11 @@ def test_viewer_reads(lab: Lab) -> None:
 
     require_on_every_node(
         lab,
-        lacks,
+        find_problem,
         "",
         expected="a status with the resources",
         command="runuser -u viewer -- /usr/sbin/crm_mon -1",
-        says=_findings.viewer_reads,
+        says=_findings.explain_viewer_group,
     )
 
 
@@ -423,22 +425,26 @@ def test_viewer_only_reads(lab: Lab, cib: Element) -> None:
     attribute = "crm_attribute --name halab-test"
     command = "crm configure show type:role type:acl_target type:property"
     # Each node has its own users and groups.
-    wrote = [node for node in lab if node.run(f"{AS_VIEWER}{attribute} --update 1").ok]
-    if wrote:
+    writable_nodes = [node for node in lab if node.run(f"{AS_VIEWER}{attribute} --update 1").ok]
+    if writable_nodes:
         lab.nodes[0].run(f"{attribute} --delete")
-    where = "" if len(wrote) == len(lab.nodes) else f" on {', '.join(one.name for one in wrote)}"
+    where = (
+        ""
+        if len(writable_nodes) == len(lab.nodes)
+        else f" on {', '.join(node.name for node in writable_nodes)}"
+    )
     expected = "no change is allowed"
     require(
-        not wrote,
+        not writable_nodes,
         expected=expected,
         observed=f"viewer has set a property{where}",
         command=command,
-        says=lambda: _findings.viewer_wrote(cib),
+        says=lambda: _findings.explain_disabled_acls(cib),
     )
     groups = lab.each(lambda node: node.run("id --name --groups viewer").stdout.split())
     observed = {}
     for name, viewers_groups in groups.items():
-        if roles := acl_rights.writing_roles(cib, "viewer", viewers_groups):
+        if roles := acl_rights.list_writing_roles(cib, "viewer", viewers_groups):
             observed[name] = f"may write with {', '.join(roles)}"
     require(
         not observed,
@@ -491,20 +497,20 @@ def test_traced(lab: Lab) -> None:
 def test_backup(lab: Lab, cib: Element) -> None:
     """Two nodes or more have a private backup of the whole configuration"""
 
-    def state(node: Node) -> str:
+    def judge_backup(node: Node) -> str:
         text = node.run("cat %s", BACKUP).stdout
         if not text:
             return _findings.NO_BACKUP
         if check_root_only(node, BACKUP) is not True and node.run(OTHERS_READ, BACKUP).ok:
             return _findings.PUBLIC
-        return cib_backup.differences(text, cib) or _findings.GOOD
+        return cib_backup.describe_differences(text, cib) or _findings.GOOD
 
-    seen = lab.each(state)
-    states = list(seen.values())
+    state_by_node = lab.each(judge_backup)
+    states = list(state_by_node.values())
     require(
         states.count(_findings.GOOD) >= 2 and _findings.PUBLIC not in states,
         expected="a whole backup on two nodes or more, which only root can read",
-        observed=seen,
+        observed=state_by_node,
         command=f"ls -l {BACKUP}",
-        says=lambda: _findings.backup(BACKUP, seen),
+        says=lambda: _findings.explain_backup(BACKUP, state_by_node),
     )

@@ -32,7 +32,7 @@ def with_tester(folder, script, limit):
     command = ["bash", "-c", quote(own_agent.TESTER, 8099, "agent", limit)]
     env = {"PATH": f"{folder}:{os.environ['PATH']}"}
     done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=60, check=True)
-    return own_agent.complaint(done.stdout)
+    return own_agent.parse_complaint(done.stdout)
 
 
 @pytest.mark.lengthy
@@ -73,7 +73,7 @@ def test_the_port_decides_although_ocf_tester_is_content(listens, flaw, monkeypa
         return SimpleNamespace(ok=ok, stdout="agent passed all tests\n")
 
     node = SimpleNamespace(run=run, check_output=lambda _: listens[done[-1]])
-    assert own_agent._in_use(own_agent.Sandbox(node)) == flaw
+    assert own_agent._try_agent(own_agent.Sandbox(node)) == flaw
 
 
 @pytest.mark.parametrize(
@@ -89,7 +89,7 @@ def test_the_port_decides_although_ocf_tester_is_content(listens, flaw, monkeypa
 def test_a_program_that_outlives_stop_explains_it(
     fails, after_stop, blamed, looks_until_it_listens, monkeypatch
 ):
-    monkeypatch.setattr(own_agent, "_soon", lambda state, _: state() or state())
+    monkeypatch.setattr(own_agent, "_holds_soon", lambda state, _: state() or state())
     starting = [""] * looks_until_it_listens
     said, done = "rc=7: Monitoring an active resource should return 0", []
 
@@ -106,7 +106,7 @@ def test_a_program_that_outlives_stop_explains_it(
 
     node = SimpleNamespace(run=run, check_output=port)
     expected = own_agent.LEAVES_PROGRAM if blamed else own_agent.Flaw(said)
-    assert own_agent._tested(own_agent.Sandbox(node)) == expected
+    assert own_agent._run_tester(own_agent.Sandbox(node)) == expected
 
 
 @pytest.mark.parametrize(
@@ -127,7 +127,7 @@ def test_after_a_death_monitor_fails_unless_the_program_is_back(fails, pids, fla
         return SimpleNamespace(stdout=pids["--kill" not in command])
 
     node = SimpleNamespace(run=run, check_output=lambda _: "LISTEN")
-    assert own_agent._killed(own_agent.Sandbox(node)) == flaw
+    assert own_agent._check_death(own_agent.Sandbox(node)) == flaw
 
 
 @pytest.mark.parametrize(
@@ -143,7 +143,7 @@ def test_after_a_death_monitor_fails_unless_the_program_is_back(fails, pids, fla
 )
 def test_only_the_roles_of_viewer_and_of_its_groups_count(owner, writes):
     cib = etree.fromstring(ACLS % owner)
-    assert bool(acl_rights.writing_roles(cib, "viewer", ["viewer", "haclient"])) == writes
+    assert bool(acl_rights.list_writing_roles(cib, "viewer", ["viewer", "haclient"])) == writes
 
 
 @pytest.mark.parametrize(
@@ -165,7 +165,7 @@ def test_only_the_roles_of_viewer_and_of_its_groups_count(owner, writes):
 def test_a_deny_cancels_only_a_write_on_the_same_elements(write, deny, writes):
     more = f'<acl_permission kind="write" {write}/><acl_permission kind="deny" {deny}/>'
     cib = etree.fromstring(CIB.replace("</acl_role>", f"{more}</acl_role>"))
-    assert bool(acl_rights.writing_roles(cib, "viewer", [])) == writes
+    assert bool(acl_rights.list_writing_roles(cib, "viewer", [])) == writes
 
 
 @pytest.mark.parametrize(
@@ -179,7 +179,7 @@ def test_a_deny_cancels_only_a_write_on_the_same_elements(write, deny, writes):
     ],
 )
 def test_a_backup_must_say_what_the_cluster_says(old, new, said):
-    assert said in cib_backup.differences(CIB.replace(old, new), etree.fromstring(CIB))
+    assert said in cib_backup.describe_differences(CIB.replace(old, new), etree.fromstring(CIB))
 
 
 def test_a_backup_need_not_have_what_the_chapter_changes_after_it():
@@ -188,7 +188,7 @@ def test_a_backup_need_not_have_what_the_chapter_changes_after_it():
     for node in saved.iter("node"):
         del node[:]
     text = etree.tostring(saved, xml_declaration=True).decode()
-    assert cib_backup.differences(text, cib) == ""
+    assert cib_backup.describe_differences(text, cib) == ""
 
 
 def test_ids_and_order_do_not_matter_but_every_setting_does():
@@ -200,10 +200,12 @@ def test_ids_and_order_do_not_matter_but_every_setting_does():
                 element.set("id", f"id{chance.random()}")
             if element.tag != "group":
                 element[:] = chance.sample(list(element), len(element))
-        assert cib_backup.differences(etree.tostring(saved).decode(), cib) == ""
+        assert cib_backup.describe_differences(etree.tostring(saved).decode(), cib) == ""
         lost = chance.choice(saved.xpath("//op | //expression | //group//nvpair | //recipient"))
         lost.getparent().remove(lost)
-        assert cib_backup.differences(etree.tostring(saved).decode(), cib).startswith("it lacks")
+        assert cib_backup.describe_differences(etree.tostring(saved).decode(), cib).startswith(
+            "it lacks"
+        )
 
 
 def test_the_alerts_together_must_get_every_kind_of_event():
@@ -212,7 +214,7 @@ def test_the_alerts_together_must_get_every_kind_of_event():
         cib = etree.fromstring(
             f"<cib><configuration><alerts>{alerts}</alerts></configuration></cib>"
         )
-        return own_alert.unselected(own_alert.calls(cib))
+        return own_alert.list_unselected_kinds(own_alert.list_calls(cib))
 
     resources = "<select><select_resources/></select>"
     disabled = '<meta_attributes><nvpair name="enabled" value="no"/></meta_attributes>'
@@ -231,7 +233,7 @@ def test_the_alerts_together_must_get_every_kind_of_event():
     ],
 )
 def test_a_trial_of_the_alerts_counts_only_if_it_sees_the_line_of_a_start(counts, said):
-    assert own_alert.judged(counts.split()) == said
+    assert own_alert.describe_wrong_counts(counts.split()) == said
 
 
 @pytest.mark.parametrize(
@@ -247,7 +249,7 @@ def test_a_trial_of_the_alerts_counts_only_if_it_sees_the_line_of_a_start(counts
     ],
 )
 def test_an_alert_has_five_parts_in_any_form(line, lacks):
-    assert chapter.alert_lacks("node01", line) == lacks
+    assert chapter.describe_alert_gaps("node01", line) == lacks
 
 
 @pytest.mark.parametrize("name", ["ordered", "collocated"])

@@ -19,7 +19,10 @@ RULE = """<cib><rsc_location rsc="{}"><rule score="{}">
     ],
 )
 def test_each_wrong_rule_has_its_advice(resource, score, hint):
-    assert hint in _findings.stays(etree.fromstring(RULE.format(resource, score)), ["a"]).hint
+    assert (
+        hint
+        in _findings.explain_staying(etree.fromstring(RULE.format(resource, score)), ["a"]).hint
+    )
 
 
 @pytest.mark.parametrize(
@@ -32,11 +35,13 @@ def test_each_wrong_rule_has_its_advice(resource, score, hint):
     ],
 )
 def test_each_wrong_backup_has_its_sentence(states, start):
-    assert _findings.backup("/f", dict(zip("ab", states, strict=True))).sentence.startswith(start)
+    assert _findings.explain_backup("/f", dict(zip("ab", states, strict=True))).sentence.startswith(
+        start
+    )
 
 
 def test_a_flaw_names_only_the_nodes_that_have_it():
-    found = _findings.agent({"a": Flaw("rc=1: Stop failed"), "b": Flaw("another")})
+    found = _findings.explain_agent({"a": Flaw("rc=1: Stop failed"), "b": Flaw("another")})
     assert found.sentence == "On a, your agent exits with 1 where ocf-tester says: “Stop failed”."
 
 
@@ -44,5 +49,5 @@ def test_a_backup_shows_only_the_values_of_harmless_parameters():
     cib = """<cib><configuration><resources><primitive id="F"><instance_attributes>
     <nvpair name="snmp_priv" value="{0} s3cr3t"/><nvpair name="port" value="{0}"/>
     </instance_attributes></primitive></resources></configuration></cib>"""
-    text = cib_backup.differences(cib.format(1), etree.fromstring(cib.format(2)))
+    text = cib_backup.describe_differences(cib.format(1), etree.fromstring(cib.format(2)))
     assert "port=1" in text and "snmp_priv=…" in text and "s3cr3t" not in text
