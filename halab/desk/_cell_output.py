@@ -65,7 +65,7 @@ def show_all(
 
 
 def show(result: Result, must_fail: bool, cell: str = "") -> None:
-    """Print the output. Raises CommandFailed unless the exit status is as `must_fail` says."""
+    """Print a cell's output. Raises CommandFailed unless it ended as `must_fail` demands."""
     wanted_terminal = _no_terminal.has_wanted_terminal(result.stdout)
     output = _no_terminal.EDITOR_SCREEN.sub("", result.stdout) if wanted_terminal else result.stdout
     if text := _shorten_and_save(_clean(output, cell)):

@@ -57,8 +57,10 @@ def make_host_script(lab: Lab, cell: str) -> str:
     output = (
         f">(trap '' ALRM; {build_limit_filter()})"  # that signal reaches the whole process group
     )
-    # A command of its own, or a daemon would inherit bash's copy of the pipe, and hold the cell.
-    return f"exec > {output} 2>&1; exec timeout {limit} {_long_cells.make_bash_command(text)} < /dev/null"
+    bash = _long_cells.make_bash_command(text)
+    # The redirection is a command of its own. Otherwise, a daemon that the cell starts would
+    # inherit bash's copy of the pipe, and keep the cell from ending.
+    return f"exec > {output} 2>&1; exec timeout {limit} {bash} < /dev/null"
 
 
 def _add_preamble(lab: Lab, cell: str) -> str:

@@ -17,8 +17,8 @@ VARIABLE = re.compile(r"(?P<escape>\\?)(?P<variable>\$(?:\{(?P<braced>\w+)\}|(?P
 CLUSTER_NAME = re.compile(r"(?m)^([ \t]*cluster_name[ \t]*:)(.*)")
 #: Options that a student's cluster may have, and that a reload cannot simply add or remove
 #: (remove_ro_entries in corosync's cfg.c, votequorum_readconfig in votequorum.c).
-FIXED_OPTIONS = """mcastport knet_transport keyfile key ip_version netmtu wait_for_all sched_rr priority
-    allow_knet_handle_fallback move_to_root_cgroup qb_ipc_type state_dir""".split()
+FIXED_OPTIONS = """mcastport knet_transport keyfile key ip_version netmtu wait_for_all sched_rr
+    priority allow_knet_handle_fallback move_to_root_cgroup qb_ipc_type state_dir""".split()
 #: For str.translate: corrects what comes along with text from a web page or from Windows.
 PASTE_CORRECTIONS = str.maketrans({"\u00a0": " ", "\u202f": " ", "\r": None})
 #: Writes its input into a file, unless that file has this digest.
@@ -126,8 +126,8 @@ def advise_on_unknown_command(result: Result, cell: str) -> str:
     if not first_word or f"{first_word[1]}: command not found" not in result.stdout:
         return ""
     return (
-        f"check the spelling of `{first_word[1]}`; or, if this is the text of a file on a node, add "
-        "`--file PATH` to the cell's first line"
+        f"check the spelling of `{first_word[1]}`; or, if this is the text of a file on a node, "
+        "add `--file PATH` to the cell's first line"
     )
 
 

@@ -163,6 +163,7 @@ class Guide:
     def _may_go_back(
         self, step: Step, bookmark: Bookmark, later_chapter: str, follow_ups: list[Step]
     ) -> bool:
+        """Ask whether a cell of an earlier chapter may change the cluster, if not asked yet."""
         if self.agreed or (step.chapter, step.cell) in bookmark.due:  # we have asked for that cell
             return True
         _directions.show(
@@ -190,7 +191,7 @@ class Guide:
         return bookmark
 
     def _may_enter(self, chapter_name: str) -> bool:
-        """We look at the nodes again, because this kernel may be older than a reset."""
+        """Tell whether the cluster can begin this chapter. A reset may have changed it."""
         chapter = outlines.read(chapter_name)
         if self.refused or chapter.manifest.anytime:
             return False

@@ -33,7 +33,8 @@ INSTALLERS = "-x 'apt|apt-get|dpkg'"
 WATCHER = f"""( {{ trap '' TERM; read; kill -0 $$ || exit; pkill -g 0 -x bash
 while pgrep -g 0 {INSTALLERS}; do sleep 0.5; done; kill 0; }} <&0 &> /dev/null & )"""
 #: Makes apt usable again. It takes files in `updates` as the sign that dpkg was interrupted.
-FINISH_INSTALLATION = f"""pgrep {INSTALLERS} > /dev/null && echo waiting for an earlier installation to end
+FINISH_INSTALLATION = f"""\
+pgrep {INSTALLERS} > /dev/null && echo waiting for an earlier installation to end
 while pgrep {INSTALLERS} > /dev/null; do sleep 0.5; done
 [ -z "$(ls /var/lib/dpkg/updates)" ] || dpkg --configure --pending"""
 #: Prints a file that a download or an installation has changed in the last minutes.

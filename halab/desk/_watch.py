@@ -81,6 +81,7 @@ def watch_experiment(
 def _find_prediction(
     variables: dict[str, Any], label: str, experiment: Experiment
 ) -> Prediction | None:
+    """Return the notebook's prediction, if it is for this experiment or the one it continues."""
     guess = variables.get("guess")
     if not isinstance(guess, Prediction) or not experiment.facts:
         return None

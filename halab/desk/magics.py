@@ -265,7 +265,7 @@ class LabMagics(Magics):
     ) -> None:
         """Run a cell as a try of its exercise, and as an experiment if it has `--watch`.
 
-        `run_commands` runs and shows the cell's text, and `run_undo` runs the exercise's `run_undo`.
+        `run_commands` runs and shows the cell's text, and `run_undo` runs the exercise's `undo`.
         """
         for option in CLIENT_OPTIONS:
             if getattr(args, option) and not args.watch:

@@ -41,6 +41,7 @@ class Narrator:
         self._timelines: list[str] = []
 
     def __call__(self, step: progress_events.Step) -> None:
+        """Take one event: show a step, note the present activity, or keep a timeline."""
         with self._lock:
             if step.kind == "end":
                 self.end()

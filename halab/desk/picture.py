@@ -79,7 +79,8 @@ FONTS = "DejaVu Sans, Verdana, sans-serif"
 #: Concerns only the element that contains the style: `@scope` (CSS Cascading and Inheritance 6).
 CSS = (
     "@scope{:scope{container-type:inline-size}"
-    f'@container (max-width:{MIN_WIDE_COLUMN - 1}px){{img{{max-width:460px!important;content:url("%s")}}}}}}'
+    f"@container (max-width:{MIN_WIDE_COLUMN - 1}px)"
+    '{img{max-width:460px!important;content:url("%s")}}}'
 )
 IMAGE_STYLE = "display:block;width:100%;max-width:760px;height:auto;padding:0;background:none"
 

@@ -51,8 +51,8 @@ def begin_try(
 ) -> Iterator[None]:
     """Take back the last try of this exercise, and record what the block changes, for the next.
 
-    `run_undo` runs the exercise's `undo` where its cell runs. With `keep`, the block continues the last
-    try, and only what the task names is removed.
+    `run_undo` runs the exercise's `undo` where its cell runs. With `keep`, the block continues
+    the last try, and only what the task names is removed.
     """
 
     def undo() -> None:

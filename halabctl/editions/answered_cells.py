@@ -68,7 +68,7 @@ def of(notebook: NotebookNode, chapter: str, variant: Variant) -> Answers:
 
 
 def find_untouched_code(notebook: NotebookNode, chapter: str, node_name: str) -> set[str]:
-    """The code that is still as its edition had it, with the usual names for the nodes."""
+    """Return the texts of the code cells that nobody has edited, with the usual node names."""
     stamp = Stamp.read_from(notebook)
     stamped_digests = set(stamp.cells.values()) if stamp else set()
     texts = set()
@@ -82,7 +82,7 @@ def find_untouched_code(notebook: NotebookNode, chapter: str, node_name: str) ->
 
 
 def find_own_texts(code: list[NotebookNode], chapter: str) -> set[str]:
-    """The texts of the cells that the student wrote or changed, except guesses and checks."""
+    """Return the texts of the cells that the student wrote, except predictions and checks."""
     given_texts = {text for text, _ in cell_matching.list_texts_and_grade_ids(chapter)}
     texts = set()
     for cell in code:

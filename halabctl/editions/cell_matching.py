@@ -19,7 +19,7 @@ CHECK_CELL = re.compile(r'halab\.(?:check|points)\("([\w-]+)"(?:, only="[\w-]+")
 
 
 def measure_shares(notebook: NotebookNode, node_name: str, chapters: list[str]) -> dict[str, float]:
-    """Each of these chapters -> the share of its cells that the notebook has."""
+    """Return each of these chapters -> the share of its cells that the notebook has (0 to 1)."""
     usual_name = Variant().node_name
     texts = {cell.source.strip().replace(node_name, usual_name) for cell in notebook.cells}
     grade_ids = {get_grade_id(cell) for cell in notebook.cells if get_grade_id(cell)}

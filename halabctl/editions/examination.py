@@ -143,12 +143,12 @@ def find_slips_in_cell(
             yield f'halab.{function} names "{chapter}", but this chapter is "{manifest.name}"'
     if option := notebook_file.EXERCISE_OPTION.match(cell.source):
         option_name = manifest.renamed.get(option[1], option[1])
-        described_name = cell.metadata.get("halab", {}).get("exercise")
+        described = cell.metadata.get("halab", {}).get("exercise")
         continues = (
             "--keep" in cell.source.lstrip().partition("\n")[0] and option_name in exercise_names
         )
-        if described_name and described_name not in (option_name, option[1]) and not continues:
-            yield f'it has --exercise {option[1]}, but its metadata name the exercise "{described_name}"'
+        if described and described not in (option_name, option[1]) and not continues:
+            yield f'it has --exercise {option[1]}, but its metadata name the exercise "{described}"'
 
 
 def find_slips_in_exercise(

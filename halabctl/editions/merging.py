@@ -257,7 +257,7 @@ def _reframe_answer(answered: str, old_stub: str, new_stub: str) -> str:
 
 
 def _merge_magic_line(answer_line: str, old_line: str, new_line: str) -> str:
-    """The line with an answer's magic. A student's own choice stays, unless it needs a variable."""
+    """Return an answer's first line. A student's own version stays, unless it has a variable."""
     if old_line == new_line:
         return answer_line
     if answer_line.split() == old_line.split() or "{" in answer_line:
@@ -362,7 +362,7 @@ def _find_names(source: str) -> tuple[frozenset[str], frozenset[str]]:
 
 
 def _is_short(source: str) -> bool:
-    """False for a pasted log, whose syntax tree could fill the memory."""
+    """Tell whether a cell is safe to parse. A pasted log's syntax tree could fill the memory."""
     return len(source) <= 100_000
 
 

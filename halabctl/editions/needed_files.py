@@ -74,7 +74,7 @@ def find_linked_paths(text: str) -> list[str]:
 
 
 def find_opened_paths(manifest: Manifest, source: str, code: str) -> list[str]:
-    """The relative paths in a code cell that are in the teacher's folder, or that it only reads."""
+    """Return a code cell's relative paths that are in the teacher's folder, or are only read."""
     source = re.sub(r"(?m)^\s*#.*", "", source)
     # If the chapter names a path only once, none of its cells writes that file.
     candidates = {path for path in READS.findall(source) if code.count(path) == 1}

@@ -91,9 +91,10 @@ def _put_new_chapter_beside(
     else:
         write_copy(merged.notebook, beside)
     return (
-        f"{_make_link(copy)} stays as it is, because {'; '.join(merged.problems)}. The new chapter is "
-        f"{_make_link(beside)}. Your copy may no longer run or get a grade, so finish the new one. Then "
-        "move your copy out of this folder, and give its name to the new one."
+        f"{_make_link(copy)} stays as it is, because {'; '.join(merged.problems)}. "
+        f"The new chapter is {_make_link(beside)}. Your copy may no longer run or get a grade, so "
+        "finish the new one. Then move your copy out of this folder, and give its name to the new "
+        "one."
     )
 
 

@@ -318,9 +318,9 @@ get_ipython().run_cell(exercises.find("nat").solution)
 def takes_our_disks_from_the_cache(folder):
     source = f"""
 from halabctl import chapter_choice; from halabctl.run import checkpoints
-if checkpoints.newest(lab, chapter_choice.up_to("{ONE}")):
+if checkpoints.newest(lab, chapter_choice.list_notebooks_up_to("{ONE}")):
     lab.down()
-    checkpoints.restore(lab, chapter_choice.up_to("{ONE}"), print)
+    checkpoints.restore(lab, chapter_choice.list_notebooks_up_to("{ONE}"), print)
 """
     notebook = blank(ONE)
     notebook.cells.append(new_code_cell(source))

@@ -21,7 +21,7 @@ KEEP_AND_RESTORE = """
 from halabctl import chapter_choice; from halabctl.run import checkpoints
 from halab.lab.lab import current
 
-lab, way = current(), chapter_choice.up_to("12-database")
+lab, way = current(), chapter_choice.list_notebooks_up_to("12-database")
 rows = "psql -h 192.168.100.201 -U postgres -Atc 'select count(*) from orders'"
 before = int(lab[1].check_output(rows))
 checkpoints.keep(lab, way, print)

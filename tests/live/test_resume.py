@@ -108,7 +108,10 @@ def test_a_hand_in_gets_no_disks_from_the_cache(cluster, new_lab):
     live = new_lab().up("--empty")
     ask = "import halab; from halabctl import chapter_choice; "
     ask += "from halabctl.run import checkpoints as c; lab = halab.lab(); "
-    take = ask + "c._take_from_cache(lab, c.name_of(chapter_choice.up_to('02-corosync')))"
+    take = (
+        ask
+        + "c._take_from_cache(lab, c.name_of(chapter_choice.list_notebooks_up_to('02-corosync')))"
+    )
     ok(live, "exec", "--", "python", "-c", take)
     saved_clusters.grading_lab_mark(live.settings.paths).touch()
     with live.start("exec", "--", "python", "-c", take) as refused:

@@ -18,12 +18,12 @@ PROGRAM = """
 import functools, json, sys
 from halabctl.classroom import job
 from halabctl import chapter_choice, course_digest; from halabctl.run import snapshots
-of_file, files = course_digest._of_file, course_digest.files
+of_file, files = course_digest._digest_file, course_digest.walk_files
 for _ in sys.stdin:  # the digests of one answer read each file only once
-    course_digest._of_file = functools.cache(of_file)
-    course_digest.files = functools.cache(lambda folder: list(files(folder)))
+    course_digest._digest_file = functools.cache(of_file)
+    course_digest.walk_files = functools.cache(lambda folder: list(files(folder)))
     numbers = ("02", "08", "09", "50")
-    found = {one: snapshots.make_name(chapter_choice.up_to(one)) for one in numbers}
+    found = {one: snapshots.make_name(chapter_choice.list_notebooks_up_to(one)) for one in numbers}
     grade = job.make_empty_job({}).make_part("50-motd").checks
     print(json.dumps(found | {"grade": grade}), flush=True)
 """

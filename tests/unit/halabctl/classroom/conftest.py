@@ -15,9 +15,8 @@ OF_OURS = cache(OF_COURSE)
 def our_digest_is_made_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each `halab grade` asks for it several times, and only a teacher's folder can change it."""
 
-    def of_course(*, checks: bool = True) -> str:
-        return (
-            OF_COURSE(checks=checks) if manifests.list_teacher_folders() else OF_OURS(checks=checks)
-        )
+    def of_course(*, with_checks: bool = True) -> str:
+        digest = OF_COURSE if manifests.list_teacher_folders() else OF_OURS
+        return digest(with_checks=with_checks)
 
     monkeypatch.setattr(course_digest, "digest_course", of_course)

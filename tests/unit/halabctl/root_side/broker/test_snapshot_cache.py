@@ -130,7 +130,9 @@ def test_newer_code_in_halabctl_alone_keeps_disks_out(host, tmp_path, monkeypatc
     code.touch()
     os.utime(host.paths.host_record, (1, 1))
     files = {"halab": [], "halabctl": [code]}
-    monkeypatch.setattr(snapshot_cache.course_digest, "files", lambda package: files[package.name])
+    monkeypatch.setattr(
+        snapshot_cache.course_digest, "walk_files", lambda package: files[package.name]
+    )
     keep(host, ONE)
     assert not snapshot_cache._made_by_present_code(host)
     os.utime(code, (0, 0))
