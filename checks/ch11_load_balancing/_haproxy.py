@@ -1,4 +1,4 @@
-"""The lines of haproxy.cfg that apply to one service (its configuration manual, section 4)."""
+"""Pick the lines of haproxy.cfg that apply to one service (its configuration manual, section 4)."""
 
 import re
 from typing import NamedTuple
@@ -17,7 +17,7 @@ class Proxy(NamedTuple):
     text: str
 
 
-def for_port(text: str, port: int) -> str:
+def extract_lines_for_port(text: str, port: int) -> str:
     """Return the effective lines of the proxies that bind this port, and of their back ends.
 
     If no proxy binds the port, return the whole text.

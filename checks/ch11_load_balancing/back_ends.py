@@ -1,4 +1,4 @@
-"""The back ends behind the load balancer, and the drills that stop them."""
+"""The back ends behind chapter 11's load balancer, and the drills that stop them."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -25,21 +25,22 @@ from ..common.crash_test import FAST_POLL, wait_for
 from ..common.drill_steps import forget_failures
 from ..common.starting_state import require_measured
 
-#: Seconds: a client waits so long for a page; a restart keeps a back end away so long, which is
-#: enough for a `DOWN` with `inter 2s fall 3`.
-PATIENCE, AWAY = 2, 6
+#: Seconds that a client waits for a page.
+PATIENCE = 2
+#: Seconds for which a restart keeps a back end away: enough for a `DOWN` with `inter 2s fall 3`.
+AWAY = 6
 #: Seconds that a cell waits for the effect of an answer.
 SOON = 30
 
 
-def servers(lab: Lab) -> set[str | None]:
-    """Who answers a few requests in a row; None stands for a request without a page."""
+def sample_servers(lab: Lab) -> set[str | None]:
+    """Send a few requests in a row, and return who answered. None stands for no page."""
     return {ask(f"http://{lab.virtual_ip}/", PATIENCE) for _ in range(3 * len(lab.nodes))}
 
 
 def missing(lab: Lab) -> dict[str, object]:
-    """The nodes that get no requests at the virtual IP."""
-    seen = servers(lab)
+    """Return the nodes that get no requests at the virtual IP, each with a remark."""
+    seen = sample_servers(lab)
     return {node.name: "gets no requests" for node in lab if node.name not in seen}
 
 
@@ -63,7 +64,7 @@ def until_everywhere(lab: Lab, resource: str) -> None:
 
 
 @contextmanager
-def banned(clone: str, node: Node, *, wait: bool = True) -> Iterator[None]:
+def ban_from(clone: str, node: Node, *, wait: bool = True) -> Iterator[None]:
     """Let the cluster stop a clone on one node during the block."""
     command = "crm_resource --%s --resource %s --node %s"
     if wait:
@@ -75,7 +76,7 @@ def banned(clone: str, node: Node, *, wait: bool = True) -> Iterator[None]:
 
 @dataclass(frozen=True)
 class Requests:
-    """(seconds, whether it got a page) for each request of a drill."""
+    """The requests of a drill. `sent` has (seconds since the fault, got a page) for each."""
 
     sent: list[tuple[float, bool]]
 
@@ -87,10 +88,12 @@ class Requests:
         return sum(not good for _, good in self.sent)
 
     @classmethod
-    def of(cls, history: History) -> Requests:
-        return cls([(one.sent - history.fault_at, bool(one.node)) for one in history.samples])
+    def from_history(cls, history: History) -> Requests:
+        return cls(
+            [(sample.sent - history.fault_at, bool(sample.node)) for sample in history.samples]
+        )
 
-    def lane(self, title: str) -> lanes.Lane:
+    def make_lane(self, title: str) -> lanes.Lane:
         return lanes.Lane(title, [(at, "a page" if ok else "failed") for at, ok in self.sent])
 
 
@@ -108,24 +111,25 @@ def restart_each(
             progress_events.report_step(
                 f"{node.name} restarts Apache, while a client sends requests"
             )
-            with banned("WebClone", node, wait=False):  # `--wait` looks only every 2 s
+            with ban_from("WebClone", node, wait=False):  # `--wait` looks only every 2 s
                 if not wait_for(partial(_is_closed, node), "resource", every=FAST_POLL):
                     expected = f"after a ban, the cluster stops Apache on {node.name}"
                     raise StudentError(expected, "it still runs", "crm_mon -1")
                 Event().wait(seconds(away))  # the length of the fault; it scales as PATIENCE does
-            wait_for(partial(_serves_again, probe, node), "resource", every=FAST_POLL)
+            wait_for(partial(_is_serving_again, probe, node), "resource", every=FAST_POLL)
             if then:
                 then()
     wait_for(lambda: pacemaker.idle(lab.nodes[0]), "resource", every=FAST_POLL)
-    return Requests.of(probe.history)
+    return Requests.from_history(probe.history)
 
 
 def _is_closed(node: Node) -> bool:
     return not is_listening(node.address, 8080)
 
 
-def _serves_again(probe: Probe, node: Node) -> bool:
-    return any(one.node == node.name for one in probe.history.samples[-6:])
+def _is_serving_again(probe: Probe, node: Node) -> bool:
+    """Tell whether one of the probe's last few pages has come from this node."""
+    return any(sample.node == node.name for sample in probe.history.samples[-6:])
 
 
 def crash_one(lab: Lab) -> Requests:
@@ -143,15 +147,15 @@ def crash_one(lab: Lab) -> Requests:
     victim.run("crm_resource --refresh --resource WebClone --node %s", victim.name)
     wait_for(lambda: not missing(lab), every=FAST_POLL)
     forget_failures(victim)
-    return Requests.of(probe.history)
+    return Requests.from_history(probe.history)
 
 
 def draw_requests(drills: dict[str, Requests]) -> Picture:
     """Draw one lane of requests for each drill."""
     require_measured(drills, "the requests during the restarts")
-    titles = {f"{name}: {seen!r}": seen for name, seen in drills.items()}
-    drawn = [seen.lane(title) for title, seen in titles.items()]
+    titles = {f"{name}: {requests!r}": requests for name, requests in drills.items()}
+    request_lanes = [requests.make_lane(title) for title, requests in titles.items()]
     sentence = f"Each back end restarts once. Requests {'; '.join(titles)}."
     return lanes.draw_lanes(
-        sentence, drawn, {"a page": lanes.GOOD_COLOUR, "failed": BAD}, "the first stop"
+        sentence, request_lanes, {"a page": lanes.GOOD_COLOUR, "failed": BAD}, "the first stop"
     )

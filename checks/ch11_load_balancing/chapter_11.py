@@ -1,4 +1,7 @@
-"""What the cells and checks of chapter 11 call, and its diagnosis."""
+"""The code behind the cells of chapter 11, and the fault of its diagnosis.
+
+The notebook has this module as `tools`.
+"""
 
 from halab.lab.lab import Lab
 
@@ -6,7 +9,7 @@ from ..common.crash_test import wait_for
 from ..trouble import Trouble
 from .back_ends import (
     missing,
-    servers,
+    sample_servers,
     until_balanced,
     until_everywhere,
 )
@@ -31,11 +34,13 @@ PAGE = "/var/www/html/index.html"
 
 
 def _hide_a_page(lab: Lab) -> None:
+    """Let the second node's Apache refuse its page, and wait until HAProxy avoids that node."""
     lab[2].check_output("chmod 600 %s", PAGE)
-    wait_for(lambda: None not in servers(lab), 12)
+    wait_for(lambda: None not in sample_servers(lab), 12)
 
 
 def _show_the_page(lab: Lab) -> bool:
+    """Make that page readable again, and tell whether it still needed that."""
     broken = not lab[2].run("runuser -u www-data -- test -r %s", PAGE).ok
     if broken:
         lab[2].check_output("chmod 644 %s", PAGE)

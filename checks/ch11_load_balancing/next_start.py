@@ -1,7 +1,7 @@
-"""What the daemons of chapter 11 would do after their next start: we start copies of them.
+"""Start copies of chapter 11's daemons, to see what they would do after their next start.
 
-A daemon does not notice a change of its files. The time of a file only tells us when to look: a
-comment changes it, too.
+A running daemon does not notice a change of its files. A file's time only tells us when to look,
+because a new comment changes it, too.
 """
 
 import re
@@ -33,14 +33,14 @@ PID_FILES = {
 }
 
 
-def _for_unit(node: Node, unit: str, script: str, *args: object) -> Result:
-    """Run a script after `UNIT`."""
+def _run_for_unit(node: Node, unit: str, script: str, *args: object) -> Result:
+    """Run a script with the variables and the arguments of a unit, which `UNIT` sets."""
     return node.run(f"unit=%s pid_file=%s; {UNIT}{script}", unit, PID_FILES[unit], *args)
 
 
-def changed(node: Node, unit: str) -> bool:
-    """Whether a daemon's files may differ from those that it has read."""
-    return bool(_for_unit(node, unit, CHANGED).stdout)
+def has_changed_files(node: Node, unit: str) -> bool:
+    """Tell whether a daemon's files may differ from those that it has read."""
+    return bool(_run_for_unit(node, unit, CHANGED).stdout)
 
 
 # -- Apache ----------------------------------------------------------------------------------------
@@ -56,14 +56,14 @@ ip addr add $GATEWAY/32 dev lo; python3 -c "$FETCH" $SERVER $GATEWAY
 """
 
 
-def ports(sockets: str) -> set[str]:
-    """The ports in the output of `ss -Hltn`."""
+def parse_ports(sockets: str) -> set[str]:
+    """Return the ports in the output of `ss -Hltn`."""
     return set(re.findall(r"(?m)^LISTEN +\d+ +\d+ +\S*:(\d+) ", sockets))
 
 
-def apache_problem(node: Node, parameters: dict[str, str], port: str) -> str:
-    """Why a new Apache would not serve the node's page at this port only; empty if it would."""
-    if not changed(node, "apache2"):
+def find_apache_problem(node: Node, parameters: dict[str, str], port: str) -> str:
+    """Say why a new Apache would not serve the node's page at this port only; empty if it would."""
+    if not has_changed_files(node, "apache2"):
         return ""
     polls = int(10 * seconds("resource"))
     script = quote("SERVER=%s PATIENCE=%s\n", f"{node.address}:{port}", polls) + APACHE
@@ -73,9 +73,9 @@ def apache_problem(node: Node, parameters: dict[str, str], port: str) -> str:
         errors = [line for line in answer.stderr.splitlines() if "AH00558" not in line]
         return f"Apache would not start again: {' '.join(errors[:2])}"
     sockets, _, page = answer.stdout.partition("\n\n")
-    if ports(sockets) != {port}:
+    if parse_ports(sockets) != {port}:
         return Problem(
-            f"Apache would listen at port {' and '.join(sorted(ports(sockets)))} after a restart",
+            f"Apache would listen at port {' and '.join(sorted(parse_ports(sockets)))} after a restart",
             f"leave only one `Listen` line in /etc/apache2 on that node, with port {port}",
         )
     if "timed out" in answer.stderr:
@@ -116,37 +116,40 @@ haproxy -c $(printf ' -f %%s' $files) || exit
 
 def read_haproxy_files(node: Node) -> str:
     """Return the text of the files that HAProxy's unit names."""
-    return _for_unit(node, "haproxy", TEXT).stdout
+    return _run_for_unit(node, "haproxy", TEXT).stdout
 
 
-def haproxy_test(node: Node) -> Result:
-    """The result of `haproxy -c` with the files that its unit names."""
-    return _for_unit(node, "haproxy", TEST)
+def validate_haproxy(node: Node) -> Result:
+    """Return the result of `haproxy -c` with the files that HAProxy's unit names."""
+    return _run_for_unit(node, "haproxy", TEST)
 
 
-def unbindable(node: Node, second: str) -> list[str]:
-    """The addresses of `bind` that would keep HAProxy from starting after a boot.
+def list_unbindable(node: Node, second: str) -> list[str]:
+    """Return the addresses of `bind` that would keep HAProxy from starting after a boot.
 
     `second` is keepalived's address.
     """
     text = read_haproxy_files(node)
     script = quote("SECOND=%s TEXT=%s\n", second, text) + BOOTED
     errors = agents.run_isolated(node, "Proxy", {}, script).stderr
-    found = re.findall(r"Cannot assign requested address\) for \[([\d.]+):", errors)
-    if not found or search_boot_scripts(node, NONLOCAL):
+    addresses = re.findall(r"Cannot assign requested address\) for \[([\d.]+):", errors)
+    if not addresses or search_boot_scripts(node, NONLOCAL):
         return []
     unit_sets_it = node.run("systemctl cat haproxy | grep -q '^[^#]*'%s", NONLOCAL).ok
-    return [] if unit_sets_it else found
+    return [] if unit_sets_it else addresses
 
 
 @contextmanager
-def haproxy_copy(node: Node) -> Iterator[bool]:
-    """If HAProxy's files have changed, run a copy with them at `PORT`. Gives whether it runs."""
-    if not changed(node, "haproxy"):
+def run_haproxy_copy(node: Node) -> Iterator[bool]:
+    """If HAProxy's files have changed, run a copy with them at `PORT` during the block.
+
+    The block gets whether a copy runs.
+    """
+    if not has_changed_files(node, "haproxy"):
         yield False
         return
     with undone_by(node, NO_COPY):
-        yield _for_unit(node, "haproxy", f"{NO_COPY}\n{COPY}").ok
+        yield _run_for_unit(node, "haproxy", f"{NO_COPY}\n{COPY}").ok
 
 
 # -- keepalived ------------------------------------------------------------------------------------
@@ -173,21 +176,21 @@ SETTING = re.compile(
 )
 
 
-def settings(dump: str) -> list[str]:
-    """The settings in the file that keepalived writes about itself."""
-    found = []
+def parse_keepalived_settings(dump: str) -> list[str]:
+    """Return the settings in the file that keepalived writes about itself."""
+    settings = []
     section = ""
     for line in dump.splitlines():
         if line.startswith("------<"):
             section = line
         setting = SETTING.match(line.strip())
         if setting and re.search("Topology|Scripts|processes", section):
-            found.append(setting[0])
-    return found
+            settings.append(setting[0])
+    return settings
 
 
-def difference(running: list[str], written: list[str]) -> str:
-    """The first setting of each side that the other lacks; empty if both have the same."""
+def describe_difference(running: list[str], written: list[str]) -> str:
+    """Name the first setting that each side has and the other lacks; empty if they agree."""
     old = [setting for setting in running if setting not in written]
     new = [setting for setting in written if setting not in running]
     if old and new:
@@ -197,17 +200,20 @@ def difference(running: list[str], written: list[str]) -> str:
     return f"it runs without `{new[0]}`, which its file has" if new else ""
 
 
-def keepalived_difference(node: Node) -> str:
+def find_keepalived_difference(node: Node) -> str:
     """How the running keepalived differs from one that has read the files; empty if it does not."""
-    if not changed(node, "keepalived"):
+    if not has_changed_files(node, "keepalived"):
         return ""
     main = "pid=$(systemctl show -P MainPID keepalived); test $pid != 0 || exit"
     patience = f"PATIENCE={seconds('resource'):g}\n"
     script = f"{patience}{main}\n{DUMP}"
     dump = node.run("sh -s", input=script.encode(), timeout=2 * WAITS["resource"])
-    running = settings(dump.stdout)
+    running = parse_keepalived_settings(dump.stdout)
     if not running:
         return ""  # it writes them to another place, so we cannot compare
-    arguments = _for_unit(node, "keepalived", 'echo "$@"').stdout
+    arguments = _run_for_unit(node, "keepalived", 'echo "$@"').stdout
     script = quote("ARGUMENTS=%s\n", arguments) + patience + KEEPALIVED + DUMP
-    return difference(running, settings(agents.run_isolated(node, "keepalived", {}, script).stdout))
+    return describe_difference(
+        running,
+        parse_keepalived_settings(agents.run_isolated(node, "keepalived", {}, script).stdout),
+    )

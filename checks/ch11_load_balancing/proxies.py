@@ -1,6 +1,8 @@
-"""The drills of chapter 11's checks. Each node has its own files, so they test every node.
+"""The drills of chapter 11's checks. Each node has its own files, so they test every HAProxy.
 
-A drill returns its findings: place -> what went wrong there.
+A *place* is where a client reaches one HAProxy: the virtual IP, a node's own address, or a copy of
+a node's HAProxy. A drill returns place -> what went wrong there, and a grading stores that under
+the name of the drill's function.
 """
 
 from collections.abc import Callable, Iterator
@@ -47,7 +49,7 @@ CONSTRAINT = (
 
 
 @contextmanager
-def _steering(lab: Lab, resource: str) -> Iterator[Callable[[str, str], None]]:
+def _steer(lab: Lab, resource: str) -> Iterator[Callable[[str, str], None]]:
     """Give the block a function that sets `CONSTRAINT`, and remove the constraint afterwards."""
     first = lab.nodes[0]
 
@@ -59,7 +61,7 @@ def _steering(lab: Lab, resource: str) -> Iterator[Callable[[str, str], None]]:
         yield keep_off
 
 
-def at_every_proxy(lab: Lab, test: Callable[[Places], Findings]) -> Findings:
+def run_at_every_proxy(lab: Lab, test: Callable[[Places], Findings]) -> Findings:
     """Run a test through every HAProxy, and return the first findings.
 
     One run covers the holder of the virtual IP, and all that listen at their node's own address.
@@ -77,62 +79,65 @@ def at_every_proxy(lab: Lab, test: Callable[[Places], Findings]) -> Findings:
             hidden.append(node)
     with ExitStack() as copies:
         for node in lab:
-            runs = copies.enter_context(next_start.haproxy_copy(node))
+            runs = copies.enter_context(next_start.run_haproxy_copy(node))
             if runs and is_listening(node.address, next_start.PORT, WAITS["fact"]):
                 places[next_start.PLACE_OF_COPY.format(node.name)] = (
                     f"{node.address}:{next_start.PORT}"
                 )
-        found = test(places)
-    if found or not hidden:
-        return found
-    with _steering(lab, "ClusterIP") as keep_off:
+        findings = test(places)
+    if findings or not hidden:
+        return findings
+    with _steer(lab, "ClusterIP") as keep_off:
         for node in hidden:
             keep_off("ne", node.name)
             if not wait_for(partial(_serves, lab, node), WAITS["resource"]):
                 return {node.name: "no page, neither at its own address nor at the virtual IP"}
-            if found := test({node.name: virtual}):
-                return found
+            if findings := test({node.name: virtual}):
+                return findings
     return {}
 
 
-def unloaded(lab: Lab, found: Findings) -> str:
-    """The cause if an HAProxy fails a drill that the copy with its files passes; or empty."""
+def find_unloaded_file(lab: Lab, findings: Findings) -> str:
+    """Name an HAProxy that failed a drill which a copy with its present files passed, if any."""
     holder = lab.holder()
     for node in lab:
-        fails = node.name in found or (node.name == holder and VIRTUAL in found)
-        copy_fails = next_start.PLACE_OF_COPY.format(node.name) in found
-        if fails and not copy_fails and next_start.changed(node, "haproxy"):
+        fails = node.name in findings or (node.name == holder and VIRTUAL in findings)
+        copy_fails = next_start.PLACE_OF_COPY.format(node.name) in findings
+        if fails and not copy_fails and next_start.has_changed_files(node, "haproxy"):
             return f"the file of {node.name} has changed since its HAProxy read it"
     return ""
 
 
 def _serves(side: Lab, node: Node) -> bool:
-    """Whether this node alone holds an address, and a client gets a page there."""
+    """Tell whether this node alone holds the address of `side`, and a client gets a page there."""
     return side.holder() == node.name and bool(ask(f"http://{side.virtual_ip}/", PATIENCE))
 
 
-def _servers(lab: Lab, address: str) -> set[str | None]:
+def _sample_servers(lab: Lab, address: str) -> set[str | None]:
     return {ask(f"http://{address}/", PATIENCE) for _ in range(3 * len(lab.nodes))}
 
 
 def require_balanced(lab: Lab, places: Places, when: str = "") -> Findings:
-    """Raise Mismatch unless all nodes soon get requests at each place. Returns no findings."""
+    """Raise Mismatch unless all nodes soon get requests at each place.
 
-    def left_out() -> dict[str, _findings.IdleBackEnds]:
-        found = {}
+    The result is always empty, so that this can be a test for `run_at_every_proxy`.
+    """
+
+    def find_idle() -> dict[str, _findings.IdleBackEnds]:
+        idle_by_place = {}
         for place, address in places.items():
-            seen = _servers(lab, address)
-            if idle := [node.name for node in lab if node.name not in seen]:
-                found[f"at {place}"] = _findings.IdleBackEnds(place, idle)
-        return found
+            servers = _sample_servers(lab, address)
+            if idle := [node.name for node in lab if node.name not in servers]:
+                idle_by_place[f"at {place}"] = _findings.IdleBackEnds(place, idle)
+        return idle_by_place
 
     require_soon(
-        left_out,
-        lambda found: not found,
+        find_idle,
+        lambda idle_by_place: not idle_by_place,
         within="resource",
         expected=f"pages of all nodes{when}",
         command=f"curl http://{lab.virtual_ip}/",
-        says=partial(_findings.unbalanced, lab),
+        says=partial(_findings.explain_unbalanced, lab),
     )
     return {}
 
@@ -141,22 +146,24 @@ def require_balanced(lab: Lab, places: Places, when: str = "") -> Findings:
 
 
 def broken_pages(lab: Lab) -> Findings:
-    """Where clients still get errors, some time after back ends have begun to refuse the page."""
+    """Let each back end refuse its page, and return where clients keep getting the error."""
 
     def test(places: Places) -> Findings:
         # Each `server` line has its own `check`, so each back end breaks once.
-        return _break(lab, places, lab.nodes[-1:]) or _break(lab, places, lab.nodes[:-1])
+        return _break_pages(lab, places, lab.nodes[-1:]) or _break_pages(
+            lab, places, lab.nodes[:-1]
+        )
 
-    return at_every_proxy(lab, test)
+    return run_at_every_proxy(lab, test)
 
 
-def _break(lab: Lab, places: Places, victims: tuple[Node, ...]) -> Findings:
+def _break_pages(lab: Lab, places: Places, victims: tuple[Node, ...]) -> Findings:
     healthy = {node.name for node in lab if node not in victims}
     waiting = dict(places)
 
-    def noticed() -> bool:
+    def have_all_noticed() -> bool:
         for place, address in list(waiting.items()):
-            if _servers(lab, address) == healthy:
+            if _sample_servers(lab, address) == healthy:
                 del waiting[place]
         return not waiting
 
@@ -166,37 +173,45 @@ def _break(lab: Lab, places: Places, victims: tuple[Node, ...]) -> Findings:
             mode = node.check_output("stat --format %%a %s", PAGE).strip()
             undo.enter_context(undone_by(node, "chmod %s %s", mode, PAGE))
             node.check_output("chmod 600 %s", PAGE)
-        wait_for(noticed, NOTICED)
+        wait_for(have_all_noticed, NOTICED)
     require_balanced(lab, places, ", after their pages work again")
     return dict.fromkeys(waiting, "clients still get the error")
 
 
 def restarted_back_ends(lab: Lab) -> Findings:
-    """Where requests fail while each back end restarts."""
+    """Restart each back end, and return the places at which requests fail."""
 
     def test(places: Places) -> Findings:
         # Each HAProxy needs its own time to take a back end in again.
         taken_in = partial(require_balanced, lab, places, ", after Apache has started again")
-        return _losses(lab, partial(back_ends.restart_each, away=AWAY, then=taken_in), places)
+        return _find_repeated_losses(
+            lab, partial(back_ends.restart_each, away=AWAY, then=taken_in), places
+        )
 
-    return at_every_proxy(lab, test)
+    return run_at_every_proxy(lab, test)
 
 
 def crashed_back_end(lab: Lab) -> Findings:
-    """Where requests fail when a back end dies before it answers."""
-    return at_every_proxy(lab, partial(_losses, lab, back_ends.crash_one))
+    """Kill a back end before it answers, and return the places at which requests fail."""
+    return run_at_every_proxy(lab, partial(_find_repeated_losses, lab, back_ends.crash_one))
 
 
-def _losses(lab: Lab, drill: Callable[[Lab], Requests], places: Places) -> Findings:
-    """A busy machine can lose a request by itself, so only a place that loses twice counts."""
-    lossy = _lossy(lab, drill, places)
+def _find_repeated_losses(lab: Lab, drill: Callable[[Lab], Requests], places: Places) -> Findings:
+    """Return the places that lose requests in two runs of a drill.
+
+    One run would not do, because a busy machine can lose a request by itself.
+    """
+    lossy = _find_lossy_places(lab, drill, places)
     if lossy:
-        lossy &= _lossy(lab, drill, places)
+        lossy &= _find_lossy_places(lab, drill, places)
     return dict.fromkeys(sorted(lossy), "some requests failed")
 
 
-def _lossy(lab: Lab, drill: Callable[[Lab], Requests], places: Places) -> set[str]:
-    """The places at which a request fails. The drill itself watches the virtual IP."""
+def _find_lossy_places(lab: Lab, drill: Callable[[Lab], Requests], places: Places) -> set[str]:
+    """Run a drill once, and return the places at which a request fails.
+
+    The drill itself watches the virtual IP, and we add a probe for each other place.
+    """
     require_balanced(lab, places)
     probes = {}
     with ExitStack() as watching:
@@ -210,7 +225,7 @@ def _lossy(lab: Lab, drill: Callable[[Lab], Requests], places: Places) -> set[st
     lossy = set()
     for place in places:
         if place in probes:
-            pages = [bool(one.node) for one in probes[place].history.samples]
+            pages = [bool(sample.node) for sample in probes[place].history.samples]
         else:
             pages = [good for _, good in requests.sent]
         if not pages or not all(pages):
@@ -226,60 +241,63 @@ def wandering_proxy(lab: Lab) -> Findings:
 
     The places of the findings are "pacemaker" and "keepalived".
     """
-    sides = two_addresses.addresses(lab)
+    sides = two_addresses.get_labs_by_mover(lab)
     # Without keepalived, we still test the other address.
-    found = {name: "no node has it" for name, side in sides.items() if not holder_names(side)}
+    findings = {name: "no node has it" for name, side in sides.items() if not holder_names(side)}
     home = lab.nodes.index(lab.node(sides["keepalived"].holder() or lab.holder() or 1))
-    with _steering(lab, "ProxyClone") as keep_off:
+    with _steer(lab, "ProxyClone") as keep_off:
         for heir in lab.nodes[home + 1 :] + lab.nodes[: home + 1]:
-            if tested := {name: side for name, side in sides.items() if name not in found}:
-                found |= _follow(lab, tested, heir, keep_off)
-    wait_for(lambda: len(_proxies(lab)) == len(lab.nodes) and not chapter_11.missing(lab))
+            if tested := {name: side for name, side in sides.items() if name not in findings}:
+                findings |= _check_addresses_follow(lab, tested, heir, keep_off)
+    wait_for(lambda: len(_list_proxy_nodes(lab)) == len(lab.nodes) and not chapter_11.missing(lab))
     forget_failures(lab.nodes[0])
-    return found
+    return findings
 
 
-def _proxies(lab: Lab) -> tuple[str, ...]:
+def _list_proxy_nodes(lab: Lab) -> tuple[str, ...]:
     return pacemaker.status(lab.nodes[0]).resources.get("Proxy", ())
 
 
-def _follow(
+def _check_addresses_follow(
     lab: Lab, sides: dict[str, Lab], heir: Node, keep_off: Callable[[str, str], None]
 ) -> Findings:
     """Let only `heir` run HAProxy, and return what is wrong with each address."""
     progress_events.report_step(f"letting only {heir.name} run HAProxy")
     keep_off("ne", heir.name)
-    if not wait_for(lambda: _proxies(lab) == (heir.name,), WAITS["resource"]):
+    if not wait_for(lambda: _list_proxy_nodes(lab) == (heir.name,), WAITS["resource"]):
         return dict.fromkeys(sides, f"the cluster did not run HAProxy on {heir.name} alone")
     waiting = dict(sides)
 
-    def arrived() -> bool:
+    def have_arrived() -> bool:
         for name, side in list(waiting.items()):
             if _serves(side, heir):
                 del waiting[name]
         return not waiting
 
-    wait_for(arrived, WAITS[FOLLOWS], every=FAST_POLL)
-    found = {}
-    # Look at both addresses first, because `_leaves` moves HAProxy again.
+    wait_for(have_arrived, WAITS[FOLLOWS], every=FAST_POLL)
+    findings = {}
+    # Look at both addresses first, because the last test moves HAProxy again.
     holders_by_mover = {name: holder_names(side) for name, side in waiting.items()}
     for name, holders in holders_by_mover.items():
         if holders == [heir.name]:
-            found[name] = f"{heir.name} took it, but a client gets no page there"
+            findings[name] = f"{heir.name} took it, but a client gets no page there"
         elif len(holders) != 1:
-            found[name] = f"HAProxy ran on {heir.name}; holders of the address: {describe(holders)}"
-        elif name == "pacemaker" or not _leaves(sides[name], holders[0], keep_off):
-            found[name] = f"it stayed on {holders[0]} without HAProxy"
-    return found
+            findings[name] = (
+                f"HAProxy ran on {heir.name}; holders of the address: {describe(holders)}"
+            )
+        elif name == "pacemaker" or not _does_address_leave(sides[name], holders[0], keep_off):
+            findings[name] = f"it stayed on {holders[0]} without HAProxy"
+    return findings
 
 
-def _leaves(side: Lab, name: str, keep_off: Callable[[str, str], None]) -> bool:
-    """Whether an address leaves the only node without HAProxy.
+def _does_address_leave(side: Lab, name: str, keep_off: Callable[[str, str], None]) -> bool:
+    """Stop HAProxy on the node `name` alone, and tell whether the address leaves that node.
 
-    That is enough: a script's `weight` may outweigh the next priority, and not the lowest one.
+    That is enough for keepalived: a script's `weight` may outweigh the next priority, but not the
+    lowest one.
     """
     progress_events.report_step(f"stopping HAProxy on {name} alone")
     keep_off("eq", name)
-    wait_for(lambda: len(_proxies(side)) == len(side.nodes) - 1, WAITS["resource"])
+    wait_for(lambda: len(_list_proxy_nodes(side)) == len(side.nodes) - 1, WAITS["resource"])
     others = [node for node in side if node.name != name]
     return wait_for(lambda: any(_serves(side, node) for node in others), WAITS[FOLLOWS])

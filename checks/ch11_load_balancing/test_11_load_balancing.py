@@ -53,7 +53,7 @@ STARTS = {
 
 
 def _require_clone(lab: Lab, cib: Element, name: str) -> effective.Resource:
-    """The cluster runs this resource on every node."""
+    """Raise Mismatch unless the clone NAMEClone runs this resource on every node; return it."""
     first = lab.nodes[0]
     require_soon(
         lambda: resource_tree.list_active_nodes(pacemaker.status(first), name),
@@ -66,7 +66,7 @@ def _require_clone(lab: Lab, cib: Element, name: str) -> effective.Resource:
     require(
         name in resource_tree.list_member_ids(cib, f"{name}Clone"),
         expected=f"a clone {name}Clone around {name}",
-        observed=[one.get("id") for one in cib.iter("clone")],
+        observed=[clone.get("id") for clone in cib.iter("clone")],
         command="crm configure show type:clone",
         says=lambda: Finding(
             f"{name} runs on every node, but not in a clone called {name}Clone.",
@@ -77,7 +77,7 @@ def _require_clone(lab: Lab, cib: Element, name: str) -> effective.Resource:
 
 
 def _require_managed(lab: Lab, name: str, resource: effective.Resource, unit: str) -> None:
-    """The cluster watches this resource, and systemd does not start it."""
+    """Raise Mismatch unless the cluster monitors this resource, and nothing else starts it."""
     monitors = resource.monitors
     longest = LONGEST_INTERVALS[name]
     require(
@@ -85,31 +85,33 @@ def _require_managed(lab: Lab, name: str, resource: effective.Resource, unit: st
         expected=f"a monitor of {name} that runs often enough",
         observed=f"one every {monitors[0].interval // 1000} s" if monitors else "no monitor",
         command=f"crm configure show {name}",
-        says=lambda: _findings.rare_monitor(name, [one.interval for one in monitors], longest),
+        says=lambda: _findings.explain_rare_monitor(
+            name, [monitor.interval for monitor in monitors], longest
+        ),
     )
     require_on_every_node(
         lab,
         lambda node: [
-            f"{one} starts it at boot" for one in search_boot_scripts(node, STARTS[unit])
+            f"{starter} starts it at boot" for starter in search_boot_scripts(node, STARTS[unit])
         ],
         [],
         within="now",
         expected=f"nothing but the cluster starts {unit}, also at boot",
         command=f"systemctl is-enabled {unit}; systemctl list-dependencies --reverse {unit}",
-        says=partial(_findings.started_at_boot, unit, STARTS[unit]),
+        says=partial(_findings.explain_start_at_boot, unit, STARTS[unit]),
     )
 
 
-def _page_of(node: Node) -> str:
+def _describe_page(node: Node) -> str:
     server, answered = fetch(f"http://{node.address}:8080/", 2)
     if server == node.name:
         return "its page"
     return "something else" if answered else "no answer"
 
 
-def _other_ports(node: Node) -> list[str]:
-    """The ports besides 8080 at which Apache listens."""
-    ports = next_start.ports(node.run("ss -Hltnp | grep -F %s", '"apache2"').stdout)
+def _list_other_ports(node: Node) -> list[str]:
+    """Return a clause for each port besides 8080 at which Apache listens."""
+    ports = next_start.parse_ports(node.run("ss -Hltnp | grep -F %s", '"apache2"').stdout)
     return [f"also at port {port}" for port in sorted(ports - {"8080"})]
 
 
@@ -131,19 +133,19 @@ def test_back_ends(lab: Lab, cib: Element) -> None:
     web = _require_clone(lab, cib, "Web")
     require_on_every_node(
         lab,
-        _page_of,
+        _describe_page,
         "its page",
         expected="the node's own page at its port 8080",
         command="curl http://NODE:8080/",
         within="http",
     )
-    problems = lab.each(lambda node: next_start.apache_problem(node, web.params, "8080"))
+    problems = lab.each(lambda node: next_start.find_apache_problem(node, web.params, "8080"))
     if not any(problems.values()):  # a drill restarts each Apache
         needs_met()
     _require_managed(lab, "Web", web, "apache2")
     require_on_every_node(
         lab,
-        _other_ports,
+        _list_other_ports,
         [],
         expected="Apache listens at port 8080 only",
         command="ss -ltnp",
@@ -173,34 +175,34 @@ def test_back_ends(lab: Lab, cib: Element) -> None:
 def test_configured(lab: Lab) -> None:
     """HAProxy accepts its file on every node; this tests only syntax, not behaviour"""
 
-    def verdict(node: Node) -> str:
-        status = next_start.haproxy_test(node).status  # 2: valid, but without a listener
+    def judge_file(node: Node) -> str:
+        status = next_start.validate_haproxy(node).status  # 2: valid, but without a listener
         return {0: "valid", 2: "it would listen nowhere"}.get(status, "not valid")
 
     require_on_every_node(
         lab,
-        verdict,
+        judge_file,
         "valid",
         within="now",
         expected="a valid file",
         command=f"haproxy -c -f {FILE}",
-        says=_findings.invalid,
+        says=_findings.explain_invalid_file,
     )
     needs_met()
 
-    def unbindable(node: Node) -> list[str]:
-        found = next_start.unbindable(node, make_address(lab, two_addresses.VRRP))
-        return [f"it could not bind {found[0]}"] if found else []
+    def list_bind_problems(node: Node) -> list[str]:
+        addresses = next_start.list_unbindable(node, make_address(lab, two_addresses.VRRP))
+        return [f"it could not bind {addresses[0]}"] if addresses else []
 
     require_on_every_node(
         lab,
-        unbindable,
+        list_bind_problems,
         [],
         within="now",
         expected="HAProxy would start after a boot",
         command=f"grep bind {FILE}; systemd-analyze cat-config sysctl.d | grep nonlocal",
-        says=lambda node, found: Finding(
-            f"After a boot, HAProxy on {node.name} would not start, because {found[0]}.",
+        says=lambda node, problems: Finding(
+            f"After a boot, HAProxy on {node.name} would not start, because {problems[0]}.",
             "`bind` names an address that the node does not hold then: name only the port, or set "
             "`net.ipv4.ip_nonlocal_bind` in a file in /etc/sysctl.d",
             "`bind :80` needs no setting; a boot forgets `sysctl -w`, and ignores /etc/sysctl.conf",
@@ -243,39 +245,39 @@ def test_proxies(lab: Lab, cib: Element) -> None:
 )
 def test_balanced(lab: Lab) -> None:
     """The virtual IP, and every HAProxy, spread the requests over all nodes"""
-    found = proxies.at_every_proxy(lab, partial(proxies.require_balanced, lab))
+    findings = proxies.run_at_every_proxy(lab, partial(proxies.require_balanced, lab))
     require(
-        not found,
+        not findings,
         expected="pages of all nodes",
-        observed=found,
+        observed=findings,
         command="ss -ltnp",
         says=lambda: Finding(
-            f"{listed(found)} serves no page at port 80, at its own address or at the virtual IP.",
+            f"{listed(findings)} serves no page at port 80, at its own address or at the virtual IP.",
             f"look at `bind` in its {FILE}, and at whether ClusterIP may run there",
         ),
     )
 
 
-def _require_none(
+def _require_no_findings(
     lab: Lab,
-    found: Findings,
+    findings: Findings,
     expected: str,
     symptom: str,
-    flaw_of: Callable[[str], _findings.Flaw | None],
+    find_flaw: Callable[[str], _findings.Flaw | None],
 ) -> None:
     """Report the findings of a drill, and name their places unless all HAProxies have the same."""
-    observed: object = {f"at {place}": text for place, text in found.items()}
-    running = found.keys() - {next_start.PLACE_OF_COPY.format(node.name) for node in lab}
-    if len(running) == len(lab.nodes) and len(set(found.values())) == 1:
-        observed = next(iter(found.values()))
+    observed: object = {f"at {place}": text for place, text in findings.items()}
+    running = findings.keys() - {next_start.PLACE_OF_COPY.format(node.name) for node in lab}
+    if len(running) == len(lab.nodes) and len(set(findings.values())) == 1:
+        observed = next(iter(findings.values()))
     command = "journalctl --unit haproxy"
     require(
-        not found,
+        not findings,
         expected=expected,
         observed=observed,
         command=command,
-        says=lambda: _findings.failed_drill(
-            lab, found, symptom, flaw_of, proxies.unloaded(lab, found)
+        says=lambda: _findings.explain_failed_drill(
+            lab, findings, symptom, find_flaw, proxies.find_unloaded_file(lab, findings)
         ),
     )
 
@@ -296,7 +298,7 @@ def test_health_check(lab: Lab, broken_page: Findings) -> None:
     """A back end with a broken page gets no requests"""
     expected = "only good pages, 10 s after a back end began to answer with 403"
     symptom = "a back end with a broken page still gets requests after 10 s"
-    _require_none(lab, broken_page, expected, symptom, _findings.health_flaw)
+    _require_no_findings(lab, broken_page, expected, symptom, _findings.find_health_flaw)
 
 
 @pytest.fixture(scope="module")
@@ -314,7 +316,7 @@ def restarts(lab: Lab) -> Findings:
 def test_restart(lab: Lab, restarts: Findings) -> None:
     """No request fails while each back end restarts"""
     symptom = "some requests fail while a back end restarts"
-    _require_none(lab, restarts, NO_LOSS, symptom, _findings.restart_flaw)
+    _require_no_findings(lab, restarts, NO_LOSS, symptom, _findings.find_restart_flaw)
 
 
 @pytest.fixture(scope="module")
@@ -332,11 +334,11 @@ def crashed(lab: Lab) -> Findings:
 def test_crash(lab: Lab, crashed: Findings) -> None:
     """No request fails when a back end dies before it answers"""
     symptom = "requests fail when a back end dies before it answers them"
-    _require_none(lab, crashed, NO_LOSS, symptom, _findings.crash_flaw)
+    _require_no_findings(lab, crashed, NO_LOSS, symptom, _findings.find_crash_flaw)
 
 
-def _keepalived_problem(node: Node) -> str:
-    """Why keepalived does not run on a node, now or after a boot; empty if it does."""
+def _find_keepalived_problem(node: Node) -> str:
+    """Say why keepalived does not run on a node, now or after a boot; empty if it does."""
     if (state := read_service_state(node, "keepalived")) != "active":
         return f"keepalived is {state}"
     if node.run("systemctl is-enabled keepalived").stdout.strip() == "enabled-runtime":
@@ -349,8 +351,8 @@ def _keepalived_problem(node: Node) -> str:
     return find_boot_problem(node, "keepalived.service")
 
 
-def _unserved(side: Lab) -> str:
-    """What is wrong with an address; empty if one node holds it, and serves a page there."""
+def _find_address_problem(side: Lab) -> str:
+    """Say what is wrong with the address of `side`; empty if one node holds it, and serves it."""
     names = holder_names(side)
     if len(names) != 1:
         return f"its holders: {describe(names)}"
@@ -358,20 +360,20 @@ def _unserved(side: Lab) -> str:
     return "" if page else f"{names[0]} holds it, but a client gets no page there"
 
 
-def _require_outside(lab: Lab, cib: Element, second: str) -> None:
-    """The cluster manages neither keepalived nor its address."""
+def _require_unmanaged(lab: Lab, cib: Element, second: str) -> None:
+    """Raise Mismatch if the cluster manages keepalived, or its address `second`."""
     first = lab.nodes[0]
-    found = []
+    managed = []
     for name, resource in effective.resources(first, cib, first.name).items():
         if "keepalived" in resource.agent or resource.params.get("ip") == second:
-            found.append(f"the resource {name} ({resource.agent})")
+            managed.append(f"the resource {name} ({resource.agent})")
     require(
-        not found,
+        not managed,
         expected=f"the cluster leaves keepalived and {second} alone",
-        observed=found,
+        observed=managed,
         command="crm configure show type:primitive",
         says=lambda: Finding(
-            f"The cluster has {listed(found)}, but it must manage neither keepalived nor {second}.",
+            f"The cluster has {listed(managed)}, but it must manage neither keepalived nor {second}.",
             "stop that resource and delete it; then let systemd start keepalived",
         ),
     )
@@ -386,13 +388,13 @@ def _require_outside(lab: Lab, cib: Element, second: str) -> None:
 )
 def test_vrrp(lab: Lab, cib: Element) -> None:
     """Keepalived runs on every node, and one of them serves at the second address"""
-    other = two_addresses.addresses(lab)["keepalived"]
-    _require_outside(lab, cib, str(other.virtual_ip))
-    if all(node.runs("keepalived") for node in lab) and not _unserved(other):
+    vrrp_lab = two_addresses.get_labs_by_mover(lab)["keepalived"]
+    _require_unmanaged(lab, cib, str(vrrp_lab.virtual_ip))
+    if all(node.runs("keepalived") for node in lab) and not _find_address_problem(vrrp_lab):
         needs_met()
     require_on_every_node(
         lab,
-        _keepalived_problem,
+        _find_keepalived_problem,
         "",
         expected="keepalived runs, and starts at boot",
         command="systemctl status keepalived",
@@ -400,7 +402,7 @@ def test_vrrp(lab: Lab, cib: Element) -> None:
     )
     require_on_every_node(
         lab,
-        next_start.keepalived_difference,
+        next_start.find_keepalived_difference,
         "",
         within="now",
         expected="keepalived has loaded its current file",
@@ -411,12 +413,12 @@ def test_vrrp(lab: Lab, cib: Element) -> None:
         ),
     )
     require_soon(
-        partial(_unserved, other),
+        partial(_find_address_problem, vrrp_lab),
         lambda finding: not finding,
         within="resource",
-        expected=f"one node holds {other.virtual_ip}, and a client gets a page there",
+        expected=f"one node holds {vrrp_lab.virtual_ip}, and a client gets a page there",
         command="ip -brief address",
-        says=lambda _: _findings.unserved(other),
+        says=lambda _: _findings.explain_several_holders(vrrp_lab),
     )
 
 
@@ -425,15 +427,18 @@ def proxy_stopped(lab: Lab) -> Findings:
     return run_drill(proxies.wandering_proxy, lab, Findings)
 
 
-def _require_left(lab: Lab, found: Findings, mover: str, command: str) -> None:
-    finding = found.get(mover, "")
+def _require_address_followed(lab: Lab, findings: Findings, mover: str, command: str) -> None:
+    """Raise Mismatch unless the address of `mover` has followed HAProxy in the drill."""
+    finding = findings.get(mover, "")
     expected = "the address moves to a node with HAProxy, and a client gets a page there"
     require(
         not finding,
         expected=expected,
         observed=finding,
         command=command,
-        says=lambda: _findings.left_behind(two_addresses.addresses(lab)[mover], mover, finding),
+        says=lambda: _findings.explain_left_behind(
+            two_addresses.get_labs_by_mover(lab)[mover], mover, finding
+        ),
     )
 
 
@@ -446,19 +451,19 @@ def _require_left(lab: Lab, found: Findings, mover: str, command: str) -> None:
 )
 def test_with_proxy(lab: Lab, proxy_stopped: Findings) -> None:
     """The virtual IP leaves a node without HAProxy"""
-    _require_left(lab, proxy_stopped, "pacemaker", "crm configure show type:colocation")
+    _require_address_followed(lab, proxy_stopped, "pacemaker", "crm configure show type:colocation")
     # The drill has stopped HAProxy. What follows its death is up to the monitor.
     first = lab.nodes[0]
     cib = scheduler.copy_without_failures(pacemaker.cib(first))
-    done = scheduler.simulate(
+    operations = scheduler.simulate(
         first, cib, *recovery.build_failure_options(lab, cib, "Proxy")
     ).operations
     require(
-        any(one.task == "start" for one in done),
+        any(operation.task == "start" for operation in operations),
         expected="when HAProxy dies, the cluster starts it again or moves the address",
         observed="the scheduler would do neither",
         command="crm configure show Proxy",
-        says=lambda: _findings.death_ignored(cib),
+        says=lambda: _findings.explain_ignored_death(cib),
     )
 
 
@@ -471,4 +476,4 @@ def test_with_proxy(lab: Lab, proxy_stopped: Findings) -> None:
 )
 def test_follows(lab: Lab, proxy_stopped: Findings) -> None:
     """Keepalived's address leaves a node without HAProxy"""
-    _require_left(lab, proxy_stopped, "keepalived", "journalctl --unit keepalived")
+    _require_address_followed(lab, proxy_stopped, "keepalived", "journalctl --unit keepalived")

@@ -1,4 +1,4 @@
-"""Pacemaker's address and keepalived's under the same fault."""
+"""Watch pacemaker's address and keepalived's under the same fault, and draw the result."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -28,31 +28,31 @@ from .back_ends import (
 #: The last number of keepalived's address.
 VRRP = 200
 #: Who moves an address -> what a client saw there.
-Both = dict[str, History]
+Histories = dict[str, History]
 
 
-def addresses(lab: Lab) -> dict[str, Lab]:
-    """Who moves an address -> the lab with that address."""
+def get_labs_by_mover(lab: Lab) -> dict[str, Lab]:
+    """Return "pacemaker" and "keepalived" -> a view of the lab with that one's virtual IP."""
     return {"pacemaker": lab, "keepalived": with_virtual_ip(lab, VRRP)}
 
 
 def vrrp_holder(lab: Lab) -> Node:
     """Wait until one node keeps keepalived's address, and return it."""
-    other = addresses(lab)["keepalived"]
+    vrrp_lab = get_labs_by_mover(lab)["keepalived"]
 
-    def steady() -> str | None:
-        """A node that has just returned may take the address back after three packets."""
-        first = other.holder()
+    def find_steady_holder() -> str | None:
+        """Return the holder if it stays: a returning node takes the address back after a moment."""
+        first = vrrp_lab.holder()
         if not first:
             return None
-        last = stays(other.holder, lambda name: name == first, samples=10, every=0.5)
+        last = stays(vrrp_lab.holder, lambda name: name == first, samples=10, every=0.5)
         return first if first == last else None
 
-    what = f"keepalived has put {other.virtual_ip} on one node"
-    return lab.node(str(eventually(steady, within=SOON, what=what)))
+    what = f"keepalived has put {vrrp_lab.virtual_ip} on one node"
+    return lab.node(str(eventually(find_steady_holder, within=SOON, what=what)))
 
 
-def both_on_one_node(lab: Lab) -> Node:
+def move_both_to_one_node(lab: Lab) -> Node:
     """Move pacemaker's address to the holder of keepalived's, and return that node."""
     until_whole(lab)  # an interrupted drill may have left a node on its way back
     node = vrrp_holder(lab)
@@ -62,16 +62,18 @@ def both_on_one_node(lab: Lab) -> Node:
 
 
 @contextmanager
-def watched(lab: Lab) -> Iterator[dict[str, Probe]]:
-    """Request the page at both addresses. The block begins with its fault."""
-    one, other = (Probe(side, every=0.1, holders=True) for side in addresses(lab).values())
-    with one, other:
-        for probe in (one, other):
+def probe_both(lab: Lab) -> Iterator[dict[str, Probe]]:
+    """Request the page at both addresses during the block, which begins with its fault."""
+    at_pacemaker, at_keepalived = (
+        Probe(side, every=0.1, holders=True) for side in get_labs_by_mover(lab).values()
+    )
+    with at_pacemaker, at_keepalived:
+        for probe in (at_pacemaker, at_keepalived):
             until.served(probe)
         Event().wait(1)  # so that the picture shows the time before the fault
-        one.mark("fault")
-        other.mark("fault")
-        yield {"pacemaker": one, "keepalived": other}
+        at_pacemaker.mark("fault")
+        at_keepalived.mark("fault")
+        yield {"pacemaker": at_pacemaker, "keepalived": at_keepalived}
 
 
 def until_whole(lab: Lab) -> None:
@@ -84,30 +86,30 @@ def until_whole(lab: Lab) -> None:
     until_balanced(lab)
 
 
-def gaps(drill: Both) -> dict[str, float]:
-    """The longest time without a page at each address, in seconds."""
+def measure_gaps(drill: Histories) -> dict[str, float]:
+    """Return the longest time without a page at each address, in seconds."""
     return {name: history.longest for name, history in drill.items()}
 
 
-def most_holders(drill: Both) -> dict[str, int]:
-    """The largest number of nodes that held each address at one moment."""
+def count_most_holders(drill: Histories) -> dict[str, int]:
+    """Return the largest number of nodes that held each address at one moment."""
     most = {}
     for name, history in drill.items():
         most[name] = max(len(observation.holders) for observation in history.observations)
     return most
 
 
-def draw_race(drill: Both) -> Picture:
+def draw_race(drill: Histories) -> Picture:
     """Draw the requests at both addresses."""
-    titles = {name: f"{name}: no page for {gap:.1f} s" for name, gap in gaps(drill).items()}
-    drawn = [Requests.of(drill[name]).lane(title) for name, title in titles.items()]
+    titles = {name: f"{name}: no page for {gap:.1f} s" for name, gap in measure_gaps(drill).items()}
+    drawn = [Requests.from_history(drill[name]).make_lane(title) for name, title in titles.items()]
     sentence = f"A power cut of the holder of both addresses. {'; '.join(titles.values())}."
     return lanes.draw_lanes(
         sentence, drawn, {"a page": lanes.GOOD_COLOUR, "failed": BAD}, "the power cut"
     )
 
 
-def draw_holders(drill: Both, fault: str) -> Picture:
+def draw_holders(drill: Histories, fault: str) -> Picture:
     """Draw how many nodes held each address."""
     colours = {"no holder": PALE, "one holder": lanes.GOOD_COLOUR, "several holders": BAD}
     drawn = []

@@ -35,7 +35,7 @@ class Cluster:
 def cluster(monkeypatch):
     monkeypatch.setattr(proxies, "wait_for", lambda state, *_, **__: bool(state()))
     monkeypatch.setattr(proxies, "ask", lambda *_: "a page")
-    monkeypatch.setattr(proxies.next_start, "haproxy_copy", lambda _: nullcontext(False))
+    monkeypatch.setattr(proxies.next_start, "run_haproxy_copy", lambda _: nullcontext(False))
     return Cluster()
 
 
@@ -47,7 +47,7 @@ def test_a_proxy_that_binds_only_the_virtual_ip_gets_it_for_a_run(cluster, monke
         holders.append(cluster.holder())
         return {"c": "wrong"} if "c" in places else {}
 
-    assert proxies.at_every_proxy(cluster, test) == {"c": "wrong"}
+    assert proxies.run_at_every_proxy(cluster, test) == {"c": "wrong"}
     assert holders == ["a", "b", "c"]
     assert not cluster.constraint
 
@@ -58,8 +58,8 @@ def test_a_proxy_that_binds_only_the_virtual_ip_gets_it_for_a_run(cluster, monke
 )
 def test_only_a_proxy_that_loses_requests_twice_is_blamed(runs, blamed, monkeypatch):
     left = iter(runs)
-    monkeypatch.setattr(proxies, "_lossy", lambda *_: next(left))
-    assert list(proxies._losses(None, None, {})) == blamed
+    monkeypatch.setattr(proxies, "_find_lossy_places", lambda *_: next(left))
+    assert list(proxies._find_repeated_losses(None, None, {})) == blamed
 
 
 @pytest.mark.parametrize(
@@ -73,8 +73,10 @@ def test_only_a_proxy_that_loses_requests_twice_is_blamed(runs, blamed, monkeypa
 )
 def test_an_address_must_follow_haproxy(cluster, holders, leaves, finding, monkeypatch):
     side = SimpleNamespace(holder=lambda: "".join(holders), virtual_ip="second")
-    monkeypatch.setattr(proxies, "_proxies", lambda _: ("b",))
+    monkeypatch.setattr(proxies, "_list_proxy_nodes", lambda _: ("b",))
     monkeypatch.setattr(proxies, "holder_names", lambda _: holders)
-    monkeypatch.setattr(proxies, "_leaves", lambda *_: leaves)
-    found = proxies._follow(cluster, {"keepalived": side}, cluster.nodes[1], lambda *_: None)
+    monkeypatch.setattr(proxies, "_does_address_leave", lambda *_: leaves)
+    found = proxies._check_addresses_follow(
+        cluster, {"keepalived": side}, cluster.nodes[1], lambda *_: None
+    )
     assert found.get("keepalived") == finding

@@ -76,7 +76,7 @@ def test_a_copy_of_haproxy_takes_no_socket_of_the_real_one(tmp_path):
 
 
 def test_the_ports_of_listening_sockets():
-    assert next_start.ports(SOCKETS) == {"22", "80", "8080"}
+    assert next_start.parse_ports(SOCKETS) == {"22", "80", "8080"}
 
 
 @pytest.mark.parametrize(
@@ -94,14 +94,20 @@ def test_the_ports_of_listening_sockets():
 )
 def test_keepalived_is_compared_by_settings_and_not_by_state(old, new, differs):
     assert old in DUMP
-    one, other = next_start.settings(DUMP), next_start.settings(DUMP.replace(old, new))
-    assert bool(next_start.difference(one, other)) == differs
-    assert bool(next_start.difference(other, one)) == differs
+    one, other = (
+        next_start.parse_keepalived_settings(DUMP),
+        next_start.parse_keepalived_settings(DUMP.replace(old, new)),
+    )
+    assert bool(next_start.describe_difference(one, other)) == differs
+    assert bool(next_start.describe_difference(other, one)) == differs
 
 
 def test_output_that_is_cut_off_yields_nothing_new():
     draw = random.Random(1)
-    for text, parse in ((DUMP, next_start.settings), (SOCKETS, next_start.ports)):
+    for text, parse in (
+        (DUMP, next_start.parse_keepalived_settings),
+        (SOCKETS, next_start.parse_ports),
+    ):
         for _ in range(100):
             part = text[: draw.randrange(len(text))]
             parse(part)

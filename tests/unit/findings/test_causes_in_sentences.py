@@ -170,7 +170,7 @@ def test_a_delay_that_delays_nothing(cluster):
 
 def test_a_missing_colocation_or_order(cluster):
     lab, cib = cluster()
-    left_behind = balancing.left_behind(lab, "pacemaker", f"it stayed on {lab[1].name}")
+    left_behind = balancing.explain_left_behind(lab, "pacemaker", f"it stayed on {lab[1].name}")
     assert "no colocation ties ClusterIP" in cause(left_behind)
     assert "no colocation ties DbIP" in cause(database.on_a_standby(cib))
     assert "no order puts" in cause(database.explain_failed_cold_start(cib))

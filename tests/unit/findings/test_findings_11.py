@@ -20,7 +20,7 @@ GOOD = """listen web
 
 
 def balance(text):
-    return findings.balance_flaw(text, {"a": "10.0.0.1"})
+    return findings.find_balance_flaw(text, {"a": "10.0.0.1"})
 
 
 def test_a_good_file_is_not_blamed_for_an_idle_back_end():
@@ -32,10 +32,10 @@ def test_a_good_file_is_not_blamed_for_an_idle_back_end():
     [
         (balance, "0.1:", "0.11:", "no `server` line"),
         (balance, "roundrobin", "source", "`balance source`"),
-        (findings.health_flaw, "option httpchk", "# option httpchk", "lacks `option httpchk`"),
-        (findings.health_flaw, ":8080", ":8080 no-check", "never tests"),
-        (findings.restart_flaw, "retries 3", "retries 0", "gives up"),
-        (findings.crash_flaw, "retry-on", "# retry-on", "lacks `retry-on`"),
+        (findings.find_health_flaw, "option httpchk", "# option httpchk", "lacks `option httpchk`"),
+        (findings.find_health_flaw, ":8080", ":8080 no-check", "never tests"),
+        (findings.find_restart_flaw, "retries 3", "retries 0", "gives up"),
+        (findings.find_crash_flaw, "retry-on", "# retry-on", "lacks `retry-on`"),
     ],
 )
 def test_the_wrong_line_is_named(explain, old, new, said):

@@ -57,7 +57,7 @@ def test_haproxy_uses_the_sections_of_the_site_only():
         "frontend f\n mode http\n bind *:80\n default_backend b\n"
         "backend b\n no option redispatch\nlisten other\n bind *:8080\n mode tcp\n"
     )
-    lines = set(_haproxy.for_port(text, 80).splitlines())
+    lines = set(_haproxy.extract_lines_for_port(text, 80).splitlines())
     assert {"mode http", "no option redispatch"} <= lines
     assert not {"mode tcp", "option redispatch"} & lines
 
