@@ -67,7 +67,8 @@ class Display:
         if self.as_json:
             click.echo(json.dumps({"student": student, "running": chapter}))
         elif not self.shown:
-            done, elapsed = len(self.begun) - len(self.running), time.monotonic() - self.began_at
+            done = len(self.begun) - len(self.running)
+            elapsed = time.monotonic() - self.began_at
             text = f"{student} begins {chapter}; {describe_progress(done, self.chapters, elapsed)}"
             self.live.console.print(text, markup=False, highlight=False)
 
@@ -103,8 +104,9 @@ def describe_progress(done: int, chapters: int, elapsed: float) -> str:
 def line(outcome: Outcome) -> str:
     """Return a student's result as one line of text."""
     if outcome.error:
-        why = outcome.error.removeprefix("no grade")
-        return f"{outcome.student}: no grade{', ' if why == outcome.error else ''}{why}"
+        if outcome.error.startswith("no grade"):
+            return f"{outcome.student}: {outcome.error}"
+        return f"{outcome.student}: no grade, {outcome.error}"
     scores = [f"{chapter.name[:2]}: {chapter.score}" for chapter in outcome.chapters]
     return f"{outcome.student}: {', '.join(scores) or 'nothing to grade'}"
 

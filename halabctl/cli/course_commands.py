@@ -38,6 +38,8 @@ from halabctl.cli.lab_host_entry import (
 from halabctl.cli.refusals import LateRefusingCommand, refuse_wrong_use
 from halabctl.root_side import container, lent_folders
 from halabctl.run import exchange
+
+# These imports are slow, and `halab --help` must be quick.
 lazy from halab.course import chapters
 lazy from halab.course.chapters import resolve_name, select_runnable
 lazy from halab.course.variant import Variant
@@ -50,8 +52,6 @@ lazy from halabctl.cli import run_command, run_folder, verdict_table
 lazy from halabctl.editions import examination, repository, staging, student_edition
 lazy from halabctl.jupyter import proxy
 lazy from halabctl.run.reset import reset_to
-
-# Imports that take long stand in the functions: `halab --help` must be quick.
 
 #: The type of an option that names a file to write.
 OUTPUT = click.Path(path_type=Path, dir_okay=False)
@@ -163,7 +163,8 @@ def run(
     """
     screen.stderr = as_json
     results = lent_folders.resolved(results) if results else None
-    names, busy = list[str](), False
+    names: list[str] = []
+    busy = False
     with suppress(HalabError, OSError):  # the run itself meets these errors, and records them
         names = chapter_choice.select_from_options(first, last, listed)
         busy = saved_clusters.is_run_in_progress(get_current_lab().settings.paths)
@@ -378,7 +379,8 @@ def restore(number: int | None, copy: bool = False) -> int:
     if not lab.host.inside:
         return run_inside(started_host(), *sys.argv[1:])
     with only_run(lab, "`halab restore`"), narrate("waiting for the nodes to boot"):
-        (exchange.start_from if copy else exchange.restore)(lab, number, printer())
+        bring_back = exchange.start_from if copy else exchange.restore
+        bring_back(lab, number, printer())
     screen.print("the copy has booted" if copy else f"cluster {number} is back")
     _mention_kernels(lab)
     return 0
@@ -482,8 +484,8 @@ def _write_editions(
         for name, id in names.items():
             student_edition.write_student(stage / name, Variant.for_student(id), only)
             repository.make(stage / name, github, pass_points, only)
-    for name in list(names)[-1:]:
-        _list_other_files(folder / name)
+    if names:  # all editions have the same files
+        _list_other_files(folder / list(names)[-1])
     return len(students)
 
 

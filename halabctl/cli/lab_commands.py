@@ -12,7 +12,7 @@ import click
 lazy from jupyter_core.paths import jupyter_data_dir
 
 from halab.access import network_guard, terminal
-from halab.core.errors import HalabError, UsageError
+from halab.core.errors import HalabError, LabError, UsageError
 from halab.core.settings import CONSOLE_PASSWORD, load
 from halab.course import clusters
 from halab.desk.narration import narrate
@@ -83,7 +83,7 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
         if saved_clusters.stopped_mark(lab.settings.paths).exists():
             with narrate("waiting for the nodes to boot"):
                 whole = booting.resume(lab, printer())
-        # `lab.up` replaces the student's own rule for NAT, so a whole lab does without.
+        # `lab.up` would replace the student's own rule for NAT, so we skip it for a complete lab.
         if not whole and not empty:
             lab.up(printer())
     return 0
@@ -119,7 +119,7 @@ def status(as_json: bool) -> int:
         click.echo(json.dumps(seen, indent=1))
     else:
         _print_status(lab, seen)
-    return 0 if seen["running"] else 3
+    return 0 if seen["running"] else LabError.exit_code
 
 
 def _on_disk(lab: Lab, *, running: bool) -> dict[str, object]:

@@ -50,7 +50,7 @@ INTERRUPTED = 130
 screen = Screen(highlight=False, soft_wrap=True, emoji=False)
 #: Starts a program in a new session. The caller must forward signals to it.
 _SETSID = ("setsid", "--wait", "setpriv", "--pdeathsig", "TERM")
-#: The same for a caller that replaces itself by the program: this command forwards the signals.
+#: Starts a program in a new session, and forwards signals to it. For a caller that execs it.
 _RELAYED = (sys.executable, "-I", "-S", own_session.__file__)
 
 
@@ -85,7 +85,8 @@ def _interrupt(number: int, frame: object) -> NoReturn:
     streams = select.poll()
     for stream in (1, 2):
         streams.register(stream, 0)
-    for stream, _ in streams.poll(0):  # it has hung up, and a failed write would end a repair
+    # poll(2) reports a stdout or stderr that has hung up. A failed write would end a repair.
+    for stream, _ in streams.poll(0):
         os.dup2(os.open(os.devnull, os.O_WRONLY), stream)
     lab_lock.ending()
     raise KeyboardInterrupt
@@ -109,7 +110,7 @@ def as_root() -> None:
             "sudo does not let you become root",
             fix="run halab as root, or as a user who may use sudo",
         )
-    settings = [f"{k}={v}" for k, v in os.environ.items() if k.startswith(PREFIX)]
+    settings = [f"{name}={value}" for name, value in os.environ.items() if name.startswith(PREFIX)]
     keep = mirror_access.sudo_options()
     if keep and subprocess.run(["sudo", *keep, "env", "true"], check=False).returncode:
         keep = []  # sudo has said why; most commands download nothing
@@ -174,7 +175,8 @@ def started_host(*folders: Path) -> Host:
     They may also write to `runs/`, where the commands that run chapters put their results.
     """
     own_folders.refuse_foreign(RUNS, "allow that with `halab up --empty --work runs`")
-    return _started_host(*([RUNS] if RUNS in course_folders() else []), *folders)
+    runs = [RUNS] if RUNS in course_folders() else []
+    return _started_host(*runs, *folders)
 
 
 def _started_host(*folders: Path) -> Host:
@@ -299,7 +301,7 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
         same_settings(host, settings)
         if host.nodes_outlive_it:
             system_host.admit_again(settings, port=not host.process)
-    elif _resumes(host):  # So does a lab that is stopped.
+    elif _resumes(host):  # A stopped lab keeps its image, too.
         doctor.require_memory(settings)
     elif golden:
         facts = _prepare(host, golden)

@@ -100,7 +100,7 @@ def doctor(as_json: bool, show: bool) -> int:
             if not finding.ok:
                 screen.print(f"    fix: {finding.fix}")
     complete = all(finding.ok for finding in findings if "golden image" not in finding.what)
-    return 0 if complete else 3
+    return 0 if complete else LabError.exit_code
 
 
 def _print_defaults() -> None:

@@ -15,7 +15,8 @@ from halab.core.paths import IN_CHECKOUT
 from halab.host.lab_host import Host
 from halabctl.root_side import lending, lent_folders
 
-#: An extended attribute (xattr(7)) and no file, because `halab student` needs an empty folder.
+#: Marks a folder that halab made. It is an extended attribute (xattr(7)) and no file, because
+#: `halab student` needs an empty folder.
 MADE = "user.halab.made"
 #: Files that together show a folder of ours without that attribute: an edition, or results.
 TRACES = (
@@ -65,4 +66,9 @@ def made_by_halab(folder: Path) -> bool:
     with suppress(OSError):
         if folder.is_mount() and not any(folder.iterdir()):  # as `halab grade` prepares them
             return True
-    return any(all(any(folder.glob(pattern)) for pattern in trace) for trace in TRACES)
+    return any(_has_all(folder, patterns) for patterns in TRACES)
+
+
+def _has_all(folder: Path, patterns: Sequence[str]) -> bool:
+    """Tell whether each of these glob patterns matches something in the folder."""
+    return all(any(folder.glob(pattern)) for pattern in patterns)

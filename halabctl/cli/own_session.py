@@ -19,6 +19,9 @@ from collections.abc import Callable
 from contextlib import suppress
 
 PR_SET_PDEATHSIG = 1
+CTRL_D = b"\x04"
+#: The place of the local modes in the list that `termios.tcgetattr` returns.
+LOCAL_MODES = 3
 
 
 def hide_keyboard() -> None:
@@ -40,7 +43,7 @@ def pass_lines(terminal: int) -> None:
         except OSError:  # we are a background job, and the shell has the keyboard
             time.sleep(0.2)
             continue
-        os.write(terminal, line or b"\x04")
+        os.write(terminal, line or CTRL_D)
         if not line:
             return
 
@@ -82,7 +85,7 @@ def leave_terminal() -> None:
         return
     ours, theirs = os.openpty()
     modes = termios.tcgetattr(theirs)
-    modes[3] &= ~termios.ECHO  # our terminal echoes already
+    modes[LOCAL_MODES] &= ~termios.ECHO  # our terminal echoes already
     termios.tcsetattr(theirs, termios.TCSANOW, modes)
     stay_behind(lambda: pass_lines(ours))
     hide_keyboard()

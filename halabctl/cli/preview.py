@@ -14,21 +14,23 @@ def show(planned: list[StudentPlan], *, as_json: bool) -> None:
             click.echo(json.dumps(row.entry.model_dump() | {"to_grade": row.to_grade}))
         return
     for row in planned:
-        entry, lines = row.entry, []
-        for name, place in entry.files.items():
-            lines.append(
-                f"{name}: {place} ({'to grade' if name in row.to_grade else 'no new lab'})"
-            )
-        lines += [f"no answer in {entry.open_exercises}"] if entry.unanswered else []
-        lines += [f"note: {note}" for note in entry.notes + entry.problems]
-        head = ", ".join(filter(None, [entry.student, entry.name, entry.when]))
-        click.echo("\n  ".join(map(printable, [head, *lines])))
+        click.echo("\n  ".join(map(printable, _describe_student(row))))
     present = [row.entry for row in planned if row.hand_in]
-    noted, absent = (
-        sum(bool(one.notes or one.problems) for one in present),
-        len(planned) - len(present),
-    )
-    click.echo(f"hand-ins: {len(present)}, {noted} with notes; handed in nothing: {absent}")
+    noted = [entry for entry in present if entry.notes or entry.problems]
+    absent = len(planned) - len(present)
+    click.echo(f"hand-ins: {len(present)}, {len(noted)} with notes; handed in nothing: {absent}")
+
+
+def _describe_student(plan: StudentPlan) -> list[str]:
+    """Return a line that names the student, and one for each chapter's file and each note."""
+    entry = plan.entry
+    lines = [", ".join(filter(None, [entry.student, entry.name, entry.when]))]
+    for chapter, place in entry.files.items():
+        action = "to grade" if chapter in plan.to_grade else "no new lab"
+        lines.append(f"{chapter}: {place} ({action})")
+    if entry.unanswered:
+        lines.append(f"no answer in {entry.open_exercises}")
+    return lines + [f"note: {note}" for note in entry.notes + entry.problems]
 
 
 def printable(text: str) -> str:

@@ -77,7 +77,8 @@ def _connected() -> Iterator[socket.socket]:
         fix = "run the notebook hand-in, or add --check"
         raise MachineLacks("a second lab needs root, which you lack without a password", fix=fix)
     ours, theirs = socket.socketpair()
-    # Ctrl-C must not reach it, because the end of `ours` interrupts it, too.
+    # The service stops when our end closes. Its own process group keeps Ctrl-C from interrupting
+    # it a second time.
     command = [*sudo, *replays.command(host.settings)]
     with open(theirs.detach(), "rb") as streams:
         process = subprocess.Popen(command, stdin=streams, stdout=streams, process_group=0)
@@ -90,19 +91,23 @@ def _connected() -> Iterator[socket.socket]:
 
 def compared(outcome: Outcome, shown: dict[str, Chapter | None], packed: list[str]) -> list[str]:
     """A table of the replay's points beside those `shown` on the first page, and what differs."""
-    width, graded = max(map(len, packed)) + 2, {one.name: one for one in outcome.chapters}
-    table, remarks = [f"\n{'chapter':<{width}}{'first page':<14}replay"], []
+    width = max(map(len, packed)) + 2
+    graded = {chapter.name: chapter for chapter in outcome.chapters}
+    table = [f"\n{'chapter':<{width}}{'first page':<14}replay"]
+    remarks = []
     has_endless_cell = False
     for name in packed:
         own, part = shown.get(name), outcome.parts.get(name)
         new = graded.get(name, Chapter(name=name))
-        most = f" of {new.max_points or maximum_points.compute_for_chapter(name):g}"
-        replayed = f"{new.points:g}{most}" if part and not part.error else "untested"
-        table.append(f"{name:<{width}}{f'{own.points:g}{most}' if own else '–':<14}{replayed}")
+        is_tested = part and not part.error
+        maximum = new.max_points or maximum_points.compute_for_chapter(name)
+        shown_score = f"{own.points:g} of {maximum:g}" if own else "–"
+        replayed_score = f"{new.points:g} of {maximum:g}" if is_tested else "untested"
+        table.append(f"{name:<{width}}{shown_score:<14}{replayed_score}")
         is_endless = bool(part and any(cell.timed_out for cell in part.failed_cells))
         is_endless |= f"{name}: {NOTEBOOK_OUT_OF_TIME}" in outcome.notes
         has_endless_cell |= is_endless
-        if part and not part.error and (is_endless or new.exit_code or (own and own.exit_code)):
+        if is_tested and (is_endless or new.exit_code or (own and own.exit_code)):
             remarks += _differences(own or Chapter(name=name), new)
             remarks += _explain_credit(new)
             remarks += [note for note in outcome.notes if note.startswith(name)]
@@ -125,19 +130,23 @@ def _explain_credit(chapter: Chapter) -> list[str]:
     return [f"{chapter.name}: {named}; {chapter.credit:g} points are credit for your other answers"]
 
 
-def _differences(own: Chapter, new: Chapter) -> list[str]:
+def _differences(shown: Chapter, replayed: Chapter) -> list[str]:
     """Name the exercises whose checks the student's lab and the replay judge differently."""
-    before, fewer, more = {check.id: check for check in own.checks}, [], []
-    for check in new.checks:
-        old = before.get(check.id)
+    shown_checks = {check.id: check for check in shown.checks}
+    better, worse = [], []  # in the replay
+    for check in replayed.checks:
+        old = shown_checks.get(check.id)
         if check.is_good and old and not old.is_good:
-            more.append(old)
+            better.append(old)
         elif not check.is_good and (not old or old.is_good or old.points > check.points):
-            fewer.append(check)
-    said = [f"{new.name}: {_MORE.format(_named(new.name, _causes(more)))}"] if more else []
-    if fewer := _causes(fewer):
-        said.append(f"{new.name}: {_FEWER.format(_named(new.name, fewer))}")
-    return said + [f"  ✘ {one.title}\n{indent(one.message, '      ')}" for one in fewer]
+            worse.append(check)
+    chapter, better, worse = replayed.name, _causes(better), _causes(worse)
+    lines = []
+    if better:
+        lines.append(f"{chapter}: {_MORE.format(_named(chapter, better))}")
+    if worse:
+        lines.append(f"{chapter}: {_FEWER.format(_named(chapter, worse))}")
+    return lines + [f"  ✘ {check.title}\n{indent(check.message, '      ')}" for check in worse]
 
 
 def _causes(checks: list[Check]) -> list[Check]:
@@ -146,20 +155,28 @@ def _causes(checks: list[Check]) -> list[Check]:
 
 
 def _named(chapter: str, checks: list[Check]) -> str:
+    """Name the exercises that these checks belong to, or a check itself if it has none."""
     names = []
     for check in checks:
-        asked = [one for one in exercises.list_in_chapter(chapter) if check.id in one.checks]
-        asked = [one for one in asked if not one.optional] or asked  # optional ones borrow checks
-        names += [f'the exercise "{one.name}"' for one in asked] or [f'the check "{check.title}"']
+        owners = [
+            exercise
+            for exercise in exercises.list_in_chapter(chapter)
+            if check.id in exercise.checks
+        ]
+        # An optional exercise may borrow the check of a required one.
+        required = [exercise for exercise in owners if not exercise.optional]
+        names += [f'the exercise "{exercise.name}"' for exercise in required or owners]
+        if not owners:
+            names.append(f'the check "{check.title}"')
     return ", ".join(dict.fromkeys(names))
 
 
 def failed_cells(outcome: Outcome, chapter: str) -> list[str]:
-    """A text for each cell of the chapter that ended with an error."""
-    return [
-        f"{chapter}: an error in {cell.name}"
-        + (f', which only follows from "{cell.follows_from}"' if cell.follows_from else "")
-        + f":\n{indent(cell.source, '  | ')}\n"
-        + indent(cell.error, "    ")
-        for cell in outcome.parts[chapter].failed_cells
-    ]
+    """Return a text for each cell of the chapter that ended with an error."""
+    texts = []
+    for cell in outcome.parts[chapter].failed_cells:
+        heading = f"{chapter}: an error in {cell.name}"
+        if cell.follows_from:
+            heading += f', which only follows from "{cell.follows_from}"'
+        texts.append(f"{heading}:\n{indent(cell.source, '  | ')}\n{indent(cell.error, '    ')}")
+    return texts

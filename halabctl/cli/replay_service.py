@@ -33,6 +33,7 @@ from halabctl.root_side import replays
 
 #: The largest hand-in, in bytes. One with all our chapters has less than a tenth of that.
 LARGEST = 9_000_000
+#: The length of its line: base64 takes four characters for three bytes, and a newline follows.
 _LINE = LARGEST // 3 * 4 + 1
 
 
@@ -54,11 +55,13 @@ def replay(line: bytes, folder: Path) -> Outcome:
     """Grade in the empty `folder` what the last replay has not. Raises UsageError, LabError."""
     if len(line) >= _LINE and not line.endswith(b"\n"):
         raise UsageError(f"a replay takes at most {LARGEST // 10**6} MB", fix="use --check")
-    (path := folder / "hand-in.zip").write_bytes(base64.b64decode(line))
+    path = folder / "hand-in.zip"
+    path.write_bytes(base64.b64decode(line))
     settings, kept = load(), Results(folder)
     request = Request((path,), folder, listed=",".join(chapters.names()), labs=1, again=True)
     request.refuse_wrong_use()
-    (earlier := settings.cache / replays.FOLDER).mkdir(mode=0o700, parents=True, exist_ok=True)
+    earlier = settings.cache / replays.FOLDER
+    earlier.mkdir(mode=0o700, parents=True, exist_ok=True)
     with lock_or_wait(
         earlier / ".lock", lambda: report_step("waiting for another replay on this machine")
     ):
@@ -66,7 +69,8 @@ def replay(line: bytes, folder: Path) -> Outcome:
         if len(grading.planned) != 1:
             raise UsageError("a replay takes one student's hand-in", fix="use halab submit")
         grading.save_downloads(kept)
-        student, last = grading.planned[0].entry.student, earlier / f"{settings.name}.json"
+        student = grading.planned[0].entry.student
+        last = earlier / f"{settings.name}.json"
         # Only the grades carry over, because an earlier attempt could count in place of this one.
         with suppress(OSError, ValueError):
             old = Outcome.model_validate_json(last.read_bytes())
@@ -90,7 +94,13 @@ def _silent(*_: object) -> None:
 
 
 _TERMINAL = Terminal(
-    _silent, _silent, _silent, lambda: nullcontext(_Steps()), _silent, nullcontext, doctor.require
+    say=_silent,
+    warn=_silent,
+    preview=_silent,
+    progress=lambda: nullcontext(_Steps()),
+    as_root=_silent,
+    as_owner=nullcontext,
+    require=doctor.require,
 )
 
 
@@ -100,7 +110,8 @@ def _outcome(line: bytes) -> dict:
     with tempfile.TemporaryDirectory(prefix=prefix) as name, chdir(name):
         for variable in [one for one in os.environ if one.startswith(PREFIX)]:
             del os.environ[variable]
-        os.environ |= {PREFIX + key.upper(): str(v) for key, v in json.loads(sys.argv[1]).items()}
+        for setting, value in json.loads(sys.argv[1]).items():
+            os.environ[PREFIX + setting.upper()] = str(value)
         os.environ[CONFIG_VARIABLE] = f"{name}/halab.toml"
         Path("halab.toml").touch()
         return replay(line, Path(name)).model_dump(mode="json", by_alias=True)

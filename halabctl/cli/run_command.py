@@ -11,7 +11,7 @@ import click
 from rich.table import Table
 
 from halab.core.command import build_python_command
-from halab.core.errors import HalabError, UsageError
+from halab.core.errors import HalabError, StudentError, UsageError
 from halab.core.files import get_calling_user, read_text, refuse_untrusted
 from halab.core.locks import lock_or_refuse
 from halab.core.paths import RUNS
@@ -43,6 +43,8 @@ from halabctl.migrations import taken_folders
 from halabctl.root_side import lent_folders
 from halabctl.root_side.broker import snapshot_cache
 from halabctl.run import branching, folders, other_labs, outcomes, page
+
+# These imports are slow, and each part of a run loads this module twice.
 lazy from halab.lab.lab import Lab
 lazy from halabctl.run import booting, chain, reset, snapshots
 lazy from halabctl.run.chain import Run
@@ -50,18 +52,18 @@ lazy from halabctl.run.chain import Run
 #: Seconds in which a run's page must be written.
 PAGE_DEADLINE = 300
 
-# Imports that take long stand in the functions: each part of a run comes through here twice.
-
 
 @dataclass
 class Request:
     """What the command line asks for. The folders have full paths."""
 
+    #: The names of the chapters.
     asked: list[str]
     notebooks: Path | None
     results: Path | None
     labs: int
     as_json: bool
+    #: Set if this process runs one branch for another `halab run`.
     part: Part | None
     #: Where the results go: `results`, or the folder that this run has made in `runs/`.
     folder: Path | None = None
@@ -164,7 +166,8 @@ def _in_own_lab(lab: Lab, request: Request, beside: str) -> int:
             snapshot_cache.borrow(host, users, snapshots.make_name(before))
         code = _run_and_publish(host, *options)
     finally:
-        if code == INTERRUPTED or os.getppid() != run:  # a broken pipe may come first
+        # If the run was killed, a broken pipe may end us before a signal does.
+        if code == INTERRUPTED or os.getppid() != run:
             end(lab.host)
     return code
 
@@ -290,7 +293,9 @@ def _leave_page(host: Host, folder: Path, names: list[str], failure: str) -> Non
 
 def _print_report(report: Report, folder: Path, *, as_json: bool) -> None:
     if screen.is_terminal and not as_json:
-        short = [chapter for chapter in report.chapters if chapter.exit_code == 1]
+        short = [
+            chapter for chapter in report.chapters if chapter.exit_code == StudentError.exit_code
+        ]
         if short:
             verdict_table.show(report.model_copy(update={"chapters": short}))
     table = Table("chapter", "points", "verdict", title=str(folder))

@@ -34,7 +34,10 @@ def begun(results: Path | None, started: str | None, names: list[str]) -> Iterat
     The command repeats itself through sudo and in the lab host. `started` is then the name of the
     folder that it has made in `runs/`.
     """
-    run, argv = Begun(results or (RUNS / started if started else None)), sys.argv
+    run = Begun(results)
+    if started and not results:
+        run.folder = RUNS / started
+    argv = sys.argv
     # If this fails, the run meets the same obstacle later, and then says what it is.
     with suppress(OSError, HalabError), as_owner():
         if not run.folder:

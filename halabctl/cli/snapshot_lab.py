@@ -63,10 +63,8 @@ def _second(host: Host) -> Host:
 
 def _reset(second: Host, chapter: str) -> bool:
     """Run `halab reset` there, and show its lines. True if it succeeded."""
-    command, env = (
-        build_python_command("halab", "reset", chapter),
-        {"HALAB_NAME": second.settings.name},
-    )
+    command = build_python_command("halab", "reset", chapter)
+    env = {"HALAB_NAME": second.settings.name}
     with other_labs.run_in_background(
         command, lambda text: printer()(f"  {text}"), env=env
     ) as process:

@@ -23,7 +23,7 @@ lazy from halabctl.editions import maximum_points, submission
 lazy from halabctl.editions.submission import Manifest
 lazy from halabctl.jupyter import last_replay
 
-#: What `halab grade` says about a class, and about a folder that `--check` removes.
+#: How the lines of `halab grade` begin that mean nothing to a student, so `--check` hides them.
 FOR_TEACHERS = ("students: ", "the points are in ", "chapters that count: ")
 
 
@@ -80,7 +80,8 @@ def submit(
     if out.suffix != ".zip":
         raise UsageError(f"--out {out} is no zip file", fix="end its name with .zip")
     try:
-        write(out, packed := submission.pack(manifest, notebooks))
+        packed = submission.pack(manifest, notebooks)
+        write(out, packed)
     except OSError as error:
         fix = "free some disk space, or name" if error.errno in DISK_FULL_ERRNOS else "name"
         message = f"cannot write {out}: {error.strerror}"
@@ -98,25 +99,39 @@ def _write_beside_notebooks(path: Path, content: bytes) -> None:
         click.echo(f"note: your earlier {path.name} is now {kept.name}")
 
 
-def _look(
-    folder: Path, student: str, chosen: list[str], *, every: bool
-) -> tuple[Manifest, dict[str, Path]]:
-    """Choose the notebooks as a teacher's halab will, and print what they lack."""
-    backups = filter(Path.is_file, folder.glob(f"{archives.CHECKPOINTS}/*.ipynb"))
-    kept = tuple(HandInFile(PurePosixPath(path), path.read_bytes) for path in backups)
-    files = [
+def _list_notebooks(folder: Path) -> list[HandInFile]:
+    """Return the notebooks in a student's folder, each with the backups that Jupyter has made."""
+    backup_paths = filter(Path.is_file, folder.glob(f"{archives.CHECKPOINTS}/*.ipynb"))
+    backups = tuple(HandInFile(PurePosixPath(path), path.read_bytes) for path in backup_paths)
+    return [
         HandInFile(
-            PurePosixPath(path), path.read_bytes, None, path.stat().st_mtime, checkpoints=kept
+            PurePosixPath(path), path.read_bytes, None, path.stat().st_mtime, checkpoints=backups
         )
         for path in sorted(folder.glob("[!.]*.ipynb"))  # Jupyter has a hidden copy while it saves
         if path.is_file()
     ]
-    choice = choosing.choose(HandIn(student, files), chosen)
+
+
+def _describe_notebook(summary: choosing.NotebookSummary) -> str:
+    """Say which file counts for a chapter, and which of its exercises have no answer."""
+    if not summary.begun:
+        return "not begun"
+    state = "all answered"
+    if summary.unanswered:
+        state = f"no answer to {', '.join(summary.unanswered)}"
+    if summary.ours:
+        state += "; these are the course's own solutions"
+    return f"{summary.file.place.name}, {state}"
+
+
+def _look(
+    folder: Path, student: str, chosen: list[str], *, every: bool
+) -> tuple[Manifest, dict[str, Path]]:
+    """Choose the notebooks as a teacher's halab will, and print what they lack."""
+    choice = choosing.choose(HandIn(student, _list_notebooks(folder)), chosen)
     begun = {name: seen for name, (seen, _) in choice.chosen.items() if seen.begun}
     for name, (seen, _) in choice.chosen.items():
-        left = f"no answer to {', '.join(seen.unanswered)}" if seen.unanswered else "all answered"
-        left += "; these are the course's own solutions" if seen.ours else ""
-        click.echo(f"{name}: {f'{seen.file.place.name}, {left}' if seen.begun else 'not begun'}")
+        click.echo(f"{name}: {_describe_notebook(seen)}")
     # A backup must not stand in for the chapter's own file.
     needed = tuple(f"{name}.ipynb" if name in begun else name for name in chosen)
     for note in choice.problems:
@@ -145,16 +160,7 @@ def _check(path: Path, packed: list[str], student: str, folder: Path) -> int:
         copy, out = Path(name, f"{student}.zip"), Path(name, "results")
         copy.write_bytes(path.read_bytes())
         click.echo("a new lab runs your notebooks now; each chapter takes a few minutes")
-        options = ("--chapters", ",".join(packed), "--out", str(out), "--json")
-        command = build_python_command("halab", "grade", str(copy), *options)
-        pipe, merged = subprocess.PIPE, subprocess.STDOUT
-        with subprocess.Popen(command, stdout=pipe, stderr=merged, text=True) as process:
-            for line in process.stdout or ():
-                if line.startswith('{"student": '):
-                    if chapter := json.loads(line).get("running"):
-                        click.echo(f"{chapter} …")
-                elif not line.startswith(FOR_TEACHERS):
-                    click.echo(line, nl=False, err=True)
+        _run_grading(copy, packed, out)
         outcomes = list(Results(out).outcomes.values()) if out.exists() else []
         page = path.with_name(f"{path.stem}-feedback.html")
         if page.is_file() and student_files.is_written_by_halab(page, page.read_bytes()):
@@ -175,7 +181,21 @@ def _check(path: Path, packed: list[str], student: str, folder: Path) -> int:
     click.echo(f"the same as a page: {page.absolute()}")
     worth = {one.name: one.max_points for one in graded}
     most = sum(worth.get(name) or maximum_points.compute_for_chapter(name) for name in packed)
-    click.echo(
-        f"total: {sum(one.points for one in graded if one.name in packed):g} of {most:g} points"
-    )
+    total = sum(one.points for one in graded if one.name in packed)
+    click.echo(f"total: {total:g} of {most:g} points")
     return StudentError.exit_code if outcomes[0].report.exit_code else 0
+
+
+def _run_grading(hand_in: Path, chapter_names: list[str], out: Path) -> None:
+    """Run `halab grade` on one zip file, and show the lines that concern a student."""
+    options = ("--chapters", ",".join(chapter_names), "--out", str(out), "--json")
+    command = build_python_command("halab", "grade", str(hand_in), *options)
+    with subprocess.Popen(
+        command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ) as process:
+        for line in process.stdout or ():
+            if line.startswith('{"student": '):  # an event of `--json`
+                if chapter := json.loads(line).get("running"):
+                    click.echo(f"{chapter} …")
+            elif not line.startswith(FOR_TEACHERS):
+                click.echo(line, nl=False, err=True)

@@ -13,9 +13,12 @@ from halab.grading.report import SIGNS, Chapter, Check, Report
 from halab.grading.verdict_parts import Evidence
 
 COLOURS = {"passed": "green", "failed": "red", "error": "magenta", "warning": "yellow"}
-#: A node's text must not steer the terminal.
+#: Control characters, which we replace so that a node's text cannot control the terminal.
 CONTROLS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 INDENT = " " * 4
+#: Escape sequences that set the colour of the text, and leave it bold if it is (ECMA-48, SGR).
+CYAN = "\x1b[36m"
+DEFAULT_COLOUR = "\x1b[39m"
 
 
 def show(report: Report) -> None:
@@ -78,6 +81,7 @@ def _lines(evidence: Evidence) -> list[str]:
 def _wrapped(prose: str, width: int, start: str = INDENT) -> str:
     """Wrap a text, and colour its commands. Each stays on one line, ready to be copied."""
     prose = CONTROLS.sub("\ufffd", prose)
+    # Inside a command, NUL stands in for each blank, so that no line breaks there.
     prose = verdict_prose.CODE.sub(lambda code: code[0].replace(" ", "\0"), prose)
     wrapper = textwrap.TextWrapper(
         width - len(start), break_long_words=False, break_on_hyphens=False
@@ -86,4 +90,4 @@ def _wrapped(prose: str, width: int, start: str = INDENT) -> str:
     filled = start + f"\n{' ' * len(start)}".join(lines).replace("\0", " ")
     if os.environ.get("NO_COLOR"):
         return filled
-    return verdict_prose.CODE.sub("\x1b[36m\\1\x1b[39m", filled)
+    return verdict_prose.CODE.sub(f"{CYAN}\\1{DEFAULT_COLOUR}", filled)
