@@ -1,4 +1,8 @@
-"""What the checks of chapter 12 say after a failure. All their commands only read."""
+"""Explain why a check of chapter 12 has failed.
+
+`test_12_database.py` calls these functions only after a failure. Their commands change nothing on a
+node.
+"""
 
 import copy
 import re
@@ -29,8 +33,8 @@ COLOCATIONS = "crm configure show type:colocation"
 # -- the data folders ------------------------------------------------------------------------------
 
 
-def unreadable(lab: Lab, identifiers: dict[str, str]) -> Finding | None:
-    """A database that postgres cannot read."""
+def explain_unreadable(lab: Lab, identifiers: dict[str, str]) -> Finding | None:
+    """Explain a database that postgres cannot read: it exists, but gave no identifier."""
     for node in lab:
         if not identifiers[node.name] and node.run(f"test -e {DATA}/global/pg_control").ok:
             sentence = f"On {node.name}, the user postgres cannot read the database in {DATA}."
@@ -39,8 +43,8 @@ def unreadable(lab: Lab, identifiers: dict[str, str]) -> Finding | None:
     return None
 
 
-def unusable(node: Node, flaw: str) -> Finding:
-    """A data folder on which no server starts."""
+def explain_unusable_folder(node: Node, flaw: str) -> Finding:
+    """Explain a data folder with which no server would start."""
     sentence = f"On {node.name}, PostgreSQL would not start with the folder {DATA}: {flaw}."
     if node.run(f"test -e {DATA}/recovery.conf").ok:
         return Finding(
@@ -50,8 +54,8 @@ def unusable(node: Node, flaw: str) -> Finding:
     return Finding(sentence, "that folder needs the owner postgres and the mode 700", more)
 
 
-def unmarked(marked: dict[str, bool]) -> Finding | None:
-    """Several data folders without standby.signal."""
+def explain_several_primaries(marked: dict[str, bool]) -> Finding | None:
+    """Explain several data folders without standby.signal. `marked` has node -> has that file."""
     without = [name for name, has in marked.items() if not has]
     if not without:
         return None
@@ -64,20 +68,20 @@ def unmarked(marked: dict[str, bool]) -> Finding | None:
 # -- the roles and the address ---------------------------------------------------------------------
 
 
-def last_error(log: str) -> str:
-    """The last error in a server's log, apart from those of each start and stop."""
-    for found in reversed(re.findall(r"(?:FATAL|PANIC): +(.*)|(new timeline \d.*)", log)):
-        error = "".join(found)
+def find_last_error(log: str) -> str:
+    """Return the last error in a server's log, apart from those that each start and stop causes."""
+    for groups in reversed(re.findall(r"(?:FATAL|PANIC): +(.*)|(new timeline \d.*)", log)):
+        error = "".join(groups)
         if not re.search("the database system is|administrator command", error):
             return error
     return ""
 
 
-def _absent(lab: Lab) -> Finding | None:
+def _explain_absent_server(lab: Lab) -> Finding | None:
     """Quote the last error of a server that the cluster does not run."""
     running = pacemaker.status(lab.nodes[0]).resources.get("Db", ())
     for node in lab:
-        if node.name not in running and (error := last_error(node.run(LOG).stdout)):
+        if node.name not in running and (error := find_last_error(node.run(LOG).stdout)):
             return Finding(
                 f"The cluster does not run Db on {node.name}, where its last error is `{error}`.",
                 "remove the cause of that error, then run `crm resource refresh Db`",
@@ -86,16 +90,19 @@ def _absent(lab: Lab) -> Finding | None:
     return None
 
 
-def roles(
+def explain_roles(
     lab: Lab, promoted: list[str], writable: list[str], refusals: dict[str, str]
 ) -> Finding | None:
-    """The cluster and the servers do not agree on one primary."""
-    if found := clone_findings.explain_ban(lab, "Db") or _absent(lab):
-        return found
-    for name, said in refusals.items():
-        if said == PASSWORD or "pg_hba.conf" in said:
+    """Explain why the cluster and the servers do not agree on one primary.
+
+    `refusals` has node -> the error with which its server has refused the check.
+    """
+    if finding := clone_findings.explain_ban(lab, "Db") or _explain_absent_server(lab):
+        return finding
+    for name, error in refusals.items():
+        if error == PASSWORD or "pg_hba.conf" in error:
             return Finding(
-                f"PostgreSQL on {name} refuses the check: {said}.",
+                f"PostgreSQL on {name} refuses the check: {error}.",
                 f"the checks have no password: in {HBA} on every node, keep `trust` for the users "
                 f"postgres and app from {lab.settings.host_address}; then reload",
                 command=f"psql -w -h {name} -U postgres app -c 'select 1'",
@@ -110,8 +117,8 @@ def roles(
     )
 
 
-def unwatched(roles: dict[str, bool | str]) -> Finding:
-    """A role without a good monitor."""
+def explain_unmonitored_role(roles: dict[str, bool | str]) -> Finding:
+    """Explain the first of `roles`, which has role -> what is wrong with its monitor."""
     role, flaw = next(iter(roles.items()))
     return Finding(
         f"In the role {role}, Db has {flaw}, so the cluster would not soon notice a dead server.",
@@ -119,18 +126,18 @@ def unwatched(roles: dict[str, bool | str]) -> Finding:
     )
 
 
-def _colocation(cib: Element) -> Cause | None:
+def _find_colocation_flaw(cib: Element) -> Cause | None:
     return clone_findings.find_colocation_flaw(cib, "DbIP", "DbClone", promoted=True)
 
 
-def misplaced(there: Lab, holders: list[str], promoted: list[str]) -> Finding:
-    """The primary is not the only holder of its address."""
+def explain_misplaced_address(there: Lab, holders: list[str], promoted: list[str]) -> Finding:
+    """Explain an address that is not on the primary alone. `there` is the lab with that address."""
     ip, where = str(there.virtual_ip), listed(holders) if holders else "no node"
     sentence = f"The primary is {listed(promoted)}, but the address {ip} is on {where}."
     return Finding(sentence, command="crm_mon -1rf; crm configure show")
 
 
-def order_flaw(cib: Element) -> Cause | None:
+def find_order_flaw(cib: Element) -> Cause | None:
     """Return what is wrong with the orders of DbClone and DbIP, if that is obvious."""
     wanted = {("DbClone:promote", "DbIP:start"), ("DbClone:demote", "DbIP:stop")}
     missing, symmetrical = set(wanted), []
@@ -162,29 +169,33 @@ def order_flaw(cib: Element) -> Cause | None:
 def explain_failed_cold_start(cib: Element) -> Finding:
     """Explain a cluster that would not reach a primary with its address after a full stop."""
     sentence = "After a stop of all nodes, the cluster would not both promote Db and start DbIP."
-    cause = order_flaw(cib)
+    cause = find_order_flaw(cib)
     return cause.explain(sentence) if cause else Finding(sentence)
 
 
-def bad_switch(cib: Element, heir: str, flaw: str) -> Finding:
-    """A flaw from `switchover.flaw_of_switch`, and the constraint that causes it."""
+def explain_bad_switch(cib: Element, heir: str, flaw: str) -> Finding:
+    """Explain a flaw from `switchover.find_flaw` by the constraint that causes it."""
     sentence = f"At a switchover to {heir}, {flaw}."
-    if cause := _colocation(cib):
+    if cause := _find_colocation_flaw(cib):
         return cause.explain(sentence, command=COLOCATIONS)
-    if cause := order_flaw(cib):
+    if cause := find_order_flaw(cib):
         return cause.explain(sentence, command=ORDERS)
     return Finding(sentence)
 
 
-def kept_from(node: Node, cib: Element, heir: str) -> Finding:
-    """The location constraints of which each alone prevents a switchover."""
-    found = []
-    for one in cib.iter("rsc_location"):
+def explain_blocked_switch(node: Node, cib: Element, heir: str) -> Finding:
+    """Name each location constraint that alone prevents a switchover to `heir`."""
+    blocking = []
+    for constraint in cib.iter("rsc_location"):
         trial = scheduler.copy_without_locations(cib)
-        trial.findall("./configuration/constraints")[0].append(copy.deepcopy(one))
-        if switchover.flaw_of_switch(node, trial, heir):
-            found.append(one.get("id", ""))
-    step = f"remove {listed(found)}" if found else "add up the scores of your location constraints"
+        trial.findall("./configuration/constraints")[0].append(copy.deepcopy(constraint))
+        if switchover.find_flaw(node, trial, heir):
+            blocking.append(constraint.get("id", ""))
+    step = (
+        f"remove {listed(blocking)}"
+        if blocking
+        else "add up the scores of your location constraints"
+    )
     return Finding(
         f"A location constraint keeps the primary or its address from moving to {heir}.",
         f"every node must be able to take over, so {step}",
@@ -192,18 +203,21 @@ def kept_from(node: Node, cib: Element, heir: str) -> Finding:
     )
 
 
-def on_a_standby(cib: Element) -> Finding:
-    """The address would run without a primary."""
+def explain_address_on_standby(cib: Element) -> Finding:
+    """Explain an address that would run although there is no primary."""
     sentence = "Without a primary, DbIP would run on a standby's node."
-    cause = _colocation(cib)
+    cause = _find_colocation_flaw(cib)
     return cause.explain(sentence) if cause else Finding(sentence)
 
 
 # -- replication -----------------------------------------------------------------------------------
 
 
-def stale(lab: Lab, behind: list[str]) -> Finding:
-    """Standbys without a new row. A standby that applies nothing is the diagnosis: no cause."""
+def explain_stale_standbys(lab: Lab, behind: list[str]) -> Finding:
+    """Explain standbys that do not show a new row.
+
+    A paused replay stays unnamed, because the chapter's diagnosis asks for it.
+    """
     sentence = f"A new row on the primary does not appear on {listed(behind)}."
     command = f"psql -h {behind[0]} -U app -c 'select count(*) from rows'"
     hint = "that standby receives the changes; find out whether it applies them"
@@ -217,9 +231,9 @@ def stale(lab: Lab, behind: list[str]) -> Finding:
     return Finding(sentence, hint, command=command)
 
 
-def started_at_boot(node: Node, found: list[str]) -> Finding:
-    """Units or scripts that start the cluster or the database."""
-    units = [one for one in found if one in ("corosync", "pacemaker", "postgresql")]
+def explain_start_at_boot(node: Node, starters: list[str]) -> Finding:
+    """Explain the units or scripts that start the cluster or the database at boot."""
+    units = [name for name in starters if name in ("corosync", "pacemaker", "postgresql")]
     if not units:
         script = search_boot_scripts(node, STARTS_CLUSTER)[0]
         return Finding(
@@ -232,7 +246,7 @@ def started_at_boot(node: Node, found: list[str]) -> Finding:
     if "postgresql" in units:  # the unit of the one server may be enabled, too
         names.append("postgresql@17-main")
     ask = "systemctl is-enabled %s"
-    enabled = [one for one in names if node.run(ask, one).stdout.strip() == "enabled"]
+    enabled = [name for name in names if node.run(ask, name).stdout.strip() == "enabled"]
     if not enabled:
         return Finding(sentence, command=f"systemctl list-dependencies --reverse {units[-1]}")
     hint = f"disable {listed(enabled)} on every node, but stop nothing"
@@ -241,7 +255,7 @@ def started_at_boot(node: Node, found: list[str]) -> Finding:
     return Finding(sentence, hint, f"`systemctl disable {' '.join(enabled)}`")
 
 
-def names_flaw(value: str, others: list[str]) -> Cause:
+def find_names_cause(value: str, others: list[str]) -> Cause:
     """Return what is wrong with this wrong synchronous_standby_names, and the next step.
 
     `others` are the names of the standbys.
@@ -259,30 +273,30 @@ def names_flaw(value: str, others: list[str]) -> Cause:
     return Cause(clause, "let it wait for only one standby")
 
 
-def not_synchronous(node: Node, _: object, *, restarted: bool = False) -> Finding | None:
+def explain_not_synchronous(node: Node, _: object, *, restarted: bool = False) -> Finding | None:
     """Explain a list of standbys with which commits on a node would not wait for just one."""
     where = f"In the files of {node.name}" if restarted else f"On {node.name}"
     others = [other.name for other in node.lab if other is not node]
-    written = standbys.on_disk(node, NAMES)
+    written = standbys.read_from_files(node, NAMES)
     value = written if restarted else query(node.address, f"show {NAMES}")[0][0]
-    if not database.flaw_of(value, others):
+    if not database.find_standby_names_flaw(value, others):
         return None
-    cause = names_flaw(value, others)
+    cause = find_names_cause(value, others)
     if restarted:
         hint = "the running server has a good value, but would lose it at its next start: "
         hint += cause.step
         return Finding(f"{where}, {cause.clause}.", hint)
     hint = f"{cause.step}, and reload; every node needs that, because each may become the primary"
     sentence = f"{where}, {cause.clause}."
-    if not database.flaw_of(written, others):
+    if not database.find_standby_names_flaw(written, others):
         sentence = add_cause(sentence, "the server has not loaded the good value from its files")
         hint = "reload each server"
     command = f"psql -h {node.name} -U app -c 'show {NAMES}'"
     return Finding(sentence, hint, "`select pg_reload_conf()` reloads", command)
 
 
-def waiting_cause(lab: Lab, sentence: str, *, empty: bool) -> Finding:
-    """A drill's symptom, with a wrong list of standbys as its cause.
+def explain_by_standby_names(lab: Lab, sentence: str, *, empty: bool) -> Finding:
+    """Add a wrong synchronous_standby_names to a drill's symptom, if a server has one.
 
     An `empty` list explains lost rows, and any other wrong list explains commits that hang.
     """
@@ -293,8 +307,8 @@ def waiting_cause(lab: Lab, sentence: str, *, empty: bool) -> Finding:
         except StudentError:
             continue
         is_empty = not value
-        if database.flaw_of(value, others) and is_empty == empty:
-            cause = names_flaw(value, others)
+        if database.find_standby_names_flaw(value, others) and is_empty == empty:
+            cause = find_names_cause(value, others)
             return Finding(
                 f"On {node.name}, {cause.clause}. {sentence}",
                 f"{cause.step} on every node, and reload",

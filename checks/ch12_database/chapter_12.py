@@ -1,4 +1,7 @@
-"""What the cells and checks of chapter 12 call, and its diagnosis."""
+"""The code behind the cells of chapter 12, and the fault of its diagnosis.
+
+The notebook has this module as `tools`.
+"""
 
 import secrets
 from contextlib import suppress
@@ -54,36 +57,38 @@ def stale(lab: Lab) -> list[str]:
     query(make_address(lab, PRIMARY), sql, "app")
     waiting = list(lab.nodes)
 
-    def arrived() -> bool:
+    def has_arrived() -> bool:
         for node in list(waiting):
             with suppress(StudentError):  # the other nodes may still have it
                 if query(node.address, f"select n from rows where run = {run}"):
                     waiting.remove(node)
         return not waiting
 
-    wait_for(arrived, "fact")
+    wait_for(has_arrived, "fact")
     return [node.name for node in waiting]
 
 
 # -- the diagnosis ---------------------------------------------------------------------------------
 
 
-def _standbys(lab: Lab) -> list[Node]:
+def _list_standbys(lab: Lab) -> list[Node]:
     promoted = [name for _, name in pacemaker.status(lab.nodes[0]).promoted]
     return [node for node in lab if node.name not in promoted]
 
 
-def _pause(lab: Lab) -> None:
-    query(_standbys(lab)[-1].address, "select pg_wal_replay_pause()")
+def _pause_replay(lab: Lab) -> None:
+    """Let one standby stop applying the WAL, and write a row that it will lack."""
+    query(_list_standbys(lab)[-1].address, "select pg_wal_replay_pause()")
     query(make_address(lab, PRIMARY), f"insert into rows values ({secrets.randbits(60)}, 0)", "app")
 
 
-def _resume(lab: Lab) -> bool:
+def _resume_replay(lab: Lab) -> bool:
+    """Let all standbys apply the WAL again, and tell whether one had paused."""
     sql = "select pg_is_wal_replay_paused()"
-    paused = [node for node in _standbys(lab) if query(node.address, sql)[0][0]]
+    paused = [node for node in _list_standbys(lab) if query(node.address, sql)[0][0]]
     for node in paused:
         query(node.address, "select pg_wal_replay_resume()")
     return bool(paused)
 
 
-trouble = Trouble("stale", missing, _pause, _resume)
+trouble = Trouble("stale", missing, _pause_replay, _resume_replay)

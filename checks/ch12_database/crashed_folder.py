@@ -1,7 +1,8 @@
-"""Every try of the exercise `rewind` begins with the data folder that the crash has left.
+"""Let every try of the exercise `rewind` begin with the data folder that the crash has left.
 
-A second pg_rewind on a rewound folder recovers it as a primary, and then finds nothing to do. That
-standby never streams. And a second try without pg_rewind would be half an answer in a hand-in.
+A second pg_rewind on a rewound folder recovers it as a primary, and then finds nothing to do, so
+that standby never streams. And if a second try could leave out pg_rewind, the hand-in would have
+only half an answer.
 """
 
 from halab.core.errors import StudentError
@@ -14,6 +15,7 @@ from .database import BIN, DATA, PG_CTL, SLOW, primary
 #: Only the victim of the exercise's crash has this folder. The first try puts a copy into it.
 MARK = "/var/tmp/halab-crash"
 KEPT = f"{MARK}/main"
+#: Saves the folder, if it is that of a crashed primary.
 #: With a backup_label, the folder is a copy of a running primary. pg_rewind first lets a crashed
 #: primary recover, which the server refuses if somebody has added standby.signal too early.
 KEEP = f"""! pgrep -x postgres && ! ls {DATA}/backup_label &&
@@ -37,8 +39,8 @@ def mark(victim: Node) -> None:
     victim.run(f"mkdir {MARK} && sync {MARK} /var/tmp")
 
 
-def take_back(lab: Lab) -> None:
-    """Keep the victim's folder at the first try, and put it back at the later ones."""
+def save_or_restore(lab: Lab) -> None:
+    """Save the victim's folder at the first try, and put it back at the later ones."""
     try:
         server = primary(lab)
     except StudentError:  # any folder may have the newest rows
@@ -50,6 +52,6 @@ def take_back(lab: Lab) -> None:
             node.check_output(PUT_BACK, timeout=SLOW)
             announce(f"put the data folder of {node.name} back as the crash left it")
         else:
-            early = node.run(f"test -e {DATA}/standby.signal").ok
-            if node.run(f"test -d {MARK} && {KEEP}", timeout=SLOW).ok and early:
+            had_signal = node.run(f"test -e {DATA}/standby.signal").ok
+            if node.run(f"test -d {MARK} && {KEEP}", timeout=SLOW).ok and had_signal:
                 announce(f"removed standby.signal from {node.name}, where it came too early")

@@ -1,4 +1,4 @@
-"""The state of the database, and how we copy, recover and start its servers."""
+"""Read the state of chapter 12's database, and copy, recover and start its servers."""
 
 import re
 from collections.abc import Iterable
@@ -47,24 +47,24 @@ rm -rf {DATA}; mv {DATA}.new {DATA}"""
 SLOW = WAITS["boot"] + WAITS["resource"]
 
 
-def streaming(lab: Lab) -> list[str]:
-    """The standbys that follow the primary, as the primary says. Raises StudentError."""
+def list_streaming(lab: Lab) -> list[str]:
+    """Return the standbys that follow the primary, as the primary says. Raises StudentError."""
     sql = "select application_name from pg_stat_replication where state = 'streaming' order by 1"
     return [row[0] for row in query(make_address(lab, PRIMARY), sql)]
 
 
 def missing(lab: Lab) -> dict[str, object]:
-    """What the database lacks; empty if all other nodes follow the primary."""
+    """Return what the database lacks; empty if all other nodes follow the primary."""
     try:
-        names, server = streaming(lab), primary(lab)
+        names, server = list_streaming(lab), primary(lab)
     except StudentError as error:
         return {"the primary": error.seen}
     silent = [node.name for node in lab if node.name not in (*names, server.name)]
     return dict.fromkeys(silent, "does not stream")
 
 
-def flaw_of(setting: str, standbys: list[str]) -> str:
-    """What is wrong with a value of synchronous_standby_names; empty if nothing.
+def find_standby_names_flaw(setting: str, standbys: list[str]) -> str:
+    """Say what is wrong with a value of synchronous_standby_names; empty if nothing.
 
     Its forms are `NAME, …` and `[ANY | FIRST] COUNT (NAME, …)`.
     """
@@ -80,7 +80,7 @@ def flaw_of(setting: str, standbys: list[str]) -> str:
 
 
 def primary(lab: Lab) -> Node:
-    """The node that answers at the primary's address. Raises StudentError."""
+    """Return the node that answers at the primary's address. Raises StudentError."""
     name = query(make_address(lab, PRIMARY), "show cluster_name")[0][0]
     if name not in [node.name for node in lab]:
         raise StudentError("each server has its node's name", f"its cluster_name is '{name}'")
@@ -88,7 +88,10 @@ def primary(lab: Lab) -> Node:
 
 
 def until_primary(lab: Lab) -> Node:
-    """Wait for a primary: an interrupted drill may leave a failover behind. Raises StudentError."""
+    """Wait for a primary, and return it. Raises StudentError.
+
+    An interrupted drill may have left a failover in progress.
+    """
     wait_for(lambda: primary(lab), "failover")
     return primary(lab)
 
@@ -97,16 +100,18 @@ def until_whole(lab: Lab) -> None:
     """Wait until all standbys stream, and the agent would promote each of them."""
     progress_events.report_step("waiting until all standbys stream from a primary")
     what = "a primary, and all other nodes stream from it"
-    eventually(lambda: missing(lab), lambda seen: not seen, within="election", every=0.5, what=what)
+    eventually(
+        lambda: missing(lab), lambda lacks: not lacks, within="election", every=0.5, what=what
+    )
     server = primary(lab)
     score = "crm_attribute --node %s --promotion Db --lifetime forever --query --quiet"
 
-    def scores() -> dict[str, str]:
+    def read_scores() -> dict[str, str]:
         return {node.name: server.run(score, node.name).stdout.strip() for node in lab}
 
     eventually(
-        scores,
-        lambda seen: all(value.isdigit() and int(value) > 1 for value in seen.values()),
+        read_scores,
+        lambda by_node: all(value.isdigit() and int(value) > 1 for value in by_node.values()),
         within="resource",
         every=0.5,
         what="the agent gives every node a score for promotion",
@@ -115,12 +120,15 @@ def until_whole(lab: Lab) -> None:
 
 
 def outsiders(lab: Lab) -> list[Node]:
-    """The nodes on which pacemaker does not run."""
-    return [node for node in lab if not in_cluster(node)]
+    """Return the nodes on which pacemaker does not run."""
+    return [node for node in lab if not is_in_cluster(node)]
 
 
 def left_out(lab: Lab) -> Node:
-    """The old primary, or else the first standby that does not stream. Raises StudentError."""
+    """Return the old primary, or else the first standby that does not stream.
+
+    Raises StudentError if there is none.
+    """
     lacks = missing(lab)
     # Right after a failover, the healthy standby does not stream yet either.
     for node in [*outsiders(lab), *lab]:
@@ -141,25 +149,30 @@ def rejoin(node: Node) -> None:
     until_whole(node.lab)
 
 
-def _login(node: Node) -> str:
-    """How a node logs in for streaming: maybe no other user may copy."""
-    own = node.run(f"{logins.AS_POSTGRES} {BIN}/postgres -D {CONFIG} -C primary_conninfo").stdout
-    options, there = logins.parse_conninfo(own.strip()), make_address(node.lab, PRIMARY)
-    names = logins.hosts(node, options)
-    name = names.get(there) or names.get(str(primary(node.lab).address), there)
-    return logins.conninfo(logins.redirected(options, name, there))
+def _build_conninfo(node: Node) -> str:
+    """Return the connection string with which a node streams: maybe no other user may copy."""
+    configured = node.run(
+        f"{logins.AS_POSTGRES} {BIN}/postgres -D {CONFIG} -C primary_conninfo"
+    ).stdout
+    options, primary_address = (
+        logins.parse_conninfo(configured.strip()),
+        make_address(node.lab, PRIMARY),
+    )
+    names = logins.resolve_hosts(node, options)
+    name = names.get(primary_address) or names.get(str(primary(node.lab).address), primary_address)
+    return logins.format_conninfo(logins.redirect(options, name, primary_address))
 
 
-def copy_owed(node: Node) -> AbstractContextManager[None]:
-    """If a drill is killed in the block, the primary that it has crashed still gets its copy."""
+def record_copy_as_undo(node: Node) -> AbstractContextManager[None]:
+    """Note that this node needs a new copy of the data if the drill in the block is killed."""
     serves = f"ip -oneline address | grep -qF ' {make_address(node.lab, PRIMARY)}/'"
     command = f"{serves} || pgrep -f '[w]alreceiver streaming' || {{ {COPY}; }}"
-    return record_undo(node, command, _login(node), "true", before_joining=True)
+    return record_undo(node, command, _build_conninfo(node), "true", before_joining=True)
 
 
 def copy_primary(node: Node, *, keep_settings: bool) -> None:
-    """Replace a node's data."""
-    login = _login(node)
+    """Replace a node's data by a copy of the primary's, and start pacemaker there."""
+    login = _build_conninfo(node)
     progress_events.report_step(f"giving {node.name} a new copy of the data, and letting it join")
     node.check_output(COPY, login, "true" if keep_settings else "false", timeout=SLOW)
 
@@ -182,7 +195,7 @@ def booted(lab: Lab) -> None:
     standbys = tuple(node for node in lab if node.run(f"test -e {DATA}/standby.signal").ok)
     others = [node for node in lab if node not in standbys]
     # The disks may be a hand-in's: with two primaries, or with servers that start at boot.
-    if len(others) == 1 and not eager(lab.nodes):
+    if len(others) == 1 and not list_joining_at_boot(lab.nodes):
         (server,) = others
         progress_events.report_step(f"giving the standbys the data of {server.name}")
         lab.each(lambda node: node.check_output(_STOP, timeout=SLOW))
@@ -191,11 +204,11 @@ def booted(lab: Lab) -> None:
     cold_start(lab)
 
 
-def in_cluster(node: Node) -> bool:
-    """Whether pacemaker runs on the node."""
+def is_in_cluster(node: Node) -> bool:
+    """Tell whether pacemaker runs on the node."""
     return node.answers and node.run("systemctl --quiet is-active pacemaker").ok
 
 
-def eager(nodes: Iterable[Node]) -> list[str]:
-    """The names of those that start pacemaker at boot."""
+def list_joining_at_boot(nodes: Iterable[Node]) -> list[str]:
+    """Return the names of those nodes that start pacemaker at boot."""
     return [node.name for node in nodes if node.run("systemctl is-enabled pacemaker").ok]

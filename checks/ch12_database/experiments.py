@@ -1,4 +1,4 @@
-"""What chapter 12 does around its cells, so that these need no guards."""
+"""The experiments of chapter 12: what halab does around each cell with `--watch`."""
 
 import time
 from collections.abc import Iterator
@@ -31,9 +31,9 @@ STARTED = "pg_lsclusters | grep online || crm_resource --resource DbClone --loca
 
 
 def before_try(lab: Lab, exercise: str) -> None:
-    """Take back what would make the tool refuse a right answer."""
+    """Undo what an earlier try has left, if that would make a right answer fail."""
     if exercise == "rewind":
-        crashed_folder.take_back(lab)
+        crashed_folder.save_or_restore(lab)
     elif exercise == "switchover" and questions.is_interactive():
         first = lab[1]
         if lab[3].name in [name for _, name in pacemaker.status(first).promoted]:
@@ -48,51 +48,52 @@ def before_try(lab: Lab, exercise: str) -> None:
             announce(f"made {first.name} the primary again, where this exercise begins")
 
 
-def _before_a_crash(lab: Lab) -> Node:
-    if what := delete_rules(lab):
-        announce(what)
+def _prepare_crash(lab: Lab) -> Node:
+    """Bring all standbys back, and return the primary."""
+    if action := delete_rules(lab):
+        announce(action)
     server = until_primary(lab)
     failover.bring_back_standbys(server)
     crashed_folder.forget(lab)
     return server
 
 
-def _before_the_crash_to_rewind(lab: Lab) -> Node:
-    server = _before_a_crash(lab)
+def _prepare_crash_to_rewind(lab: Lab) -> Node:
+    server = _prepare_crash(lab)
     crashed_folder.mark(server)
     return server
 
 
-def _time_of_the_cut(lab: Lab, ended: Event) -> float:
-    """When the cell's table is there, on the monotonic clock."""
+def _await_cut(lab: Lab, ended: Event) -> float:
+    """Wait until the cell has cut the replication, and return that time on the monotonic clock."""
     listing = f"nft list table {TABLE}"
     eventually(lambda: ended.is_set() or lab.host.run(listing).ok, within="boot", every=0.05)
     return time.monotonic()
 
 
 @contextmanager
-def _writing(title: str, watch: Watch[Node]) -> Iterator[None]:
+def _write_during_crash(title: str, watch: Watch[Node]) -> Iterator[None]:
     """Let a client write through the crash that the cell causes."""
     lab, ended = watch.lab, Event()
     watch.variables["PRIMARY"] = watch.prepared.name
     with Writer(make_address(lab, PRIMARY)) as client, ThreadPoolExecutor(1) as pool:
-        latency = failover.usual_latency(client)
-        cut = pool.submit(_time_of_the_cut, lab, ended)
+        latency = failover.measure_latency(client)
+        cut = pool.submit(_await_cut, lab, ended)
         try:
             yield
         finally:
             off = time.monotonic()
             ended.set()
-            if what := delete_rules(lab):  # the cell has not reached its last line
-                announce(what)
+            if action := delete_rules(lab):  # the cell has not reached its last line
+                announce(action)
         failover.await_heir(client, off)
-    rows = failover.fates(client, cut.result(), off, latency)
+    rows = failover.compare_rows(client, cut.result(), off, latency)
     watch.measured = rows
     DRILLS.add(watch, title, rows)
     watch.failover = (watch.prepared.name, rows.heir, rows.gap)
 
 
-def _rows(watch: Watch) -> dict[str, Fact]:
+def _report_rows(watch: Watch) -> dict[str, Fact]:
     rows = watch.measured
     lost = "A failover keeps only the rows that had reached a standby."
     gap = (
@@ -104,20 +105,20 @@ def _rows(watch: Watch) -> dict[str, Fact]:
     }
 
 
-def _confirmed_rows(watch: Watch) -> dict[str, Fact]:
+def _report_synchronous_rows(watch: Watch) -> dict[str, Fact]:
     question = "Are rows acknowledged while the replication is cut?"
     why = "A synchronous commit waits for a standby."
     writes = Fact(question, watch.measured.acknowledged_alone > 0, why)
-    return {"lost": _rows(watch)["lost"], "writes": writes}
+    return {"lost": _report_rows(watch)["lost"], "writes": writes}
 
 
 @contextmanager
-def _booting(watch: Watch) -> Iterator[None]:
+def _await_boot(watch: Watch) -> Iterator[None]:
     yield
     watch.lab.each(Node.wait_for_ssh)
 
 
-def _all_crashes(watch: Watch) -> object:
+def _draw_crashes(watch: Watch) -> object:
     return failover.draw(DRILLS.results(watch))
 
 
@@ -125,20 +126,20 @@ def _all_crashes(watch: Watch) -> object:
 EXPERIMENTS = {
     "first start": skip_if_done(STARTED, "the server runs, or belongs to the cluster now", 1),
     "asynchronous": Look(
-        _before_the_crash_to_rewind,
-        during=partial(_writing, "asynchronous"),
-        facts=_rows,
-        picture=_all_crashes,
+        _prepare_crash_to_rewind,
+        during=partial(_write_during_crash, "asynchronous"),
+        facts=_report_rows,
+        picture=_draw_crashes,
     ),
     "power back": power_on("OLD_PRIMARY"),
     "rescue": skip_if_done(
         "pgrep -x postgres", "the old primary has rejoined, so its extra rows are gone"
     ),
     "synchronous": Look(
-        _before_a_crash,
-        during=partial(_writing, "synchronous"),
-        facts=_confirmed_rows,
-        picture=_all_crashes,
+        _prepare_crash,
+        during=partial(_write_during_crash, "synchronous"),
+        facts=_report_synchronous_rows,
+        picture=_draw_crashes,
     ),
-    "blackout": Look(power_failure.announce, during=_booting),
+    "blackout": Look(power_failure.prepare, during=_await_boot),
 }

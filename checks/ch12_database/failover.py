@@ -1,4 +1,4 @@
-"""The crash of the primary while a client writes, and what becomes of the rows."""
+"""Crash the primary while a client writes, and find out what becomes of the rows."""
 
 import time
 from collections import Counter
@@ -22,11 +22,11 @@ from ..common.lab_views import make_address
 from ..common.starting_state import require_measured
 from .database import (
     PRIMARY,
-    copy_owed,
     copy_primary,
     missing,
     outsiders,
     primary,
+    record_copy_as_undo,
     rejoin,
     until_whole,
 )
@@ -51,9 +51,10 @@ COLOURS = {
 class Rows:
     """What became of a client's rows. Times are in seconds since the power cut.
 
-    `events` has the fate of each row (see `fates`). `gap` is the longest time without an
-    acknowledgement, `latency` that of a usual write before the fault. `heir` is the server that
-    acknowledged afterwards; without one, nothing is known about lost rows.
+    `events` has (time, fate) for each row. `acknowledged_alone` counts the rows that the old
+    primary acknowledged while the replication was cut. `gap` is the longest time without an
+    acknowledgement, and `latency` that of a usual write before the fault. `heir` is the server that
+    acknowledged rows afterwards; without one, nothing is known about lost rows.
     """
 
     events: list[tuple[float, str]]
@@ -70,8 +71,8 @@ class Rows:
         if not self.heir:
             return "no new primary acknowledged a row"
         count = Counter(fate for _, fate in self.events)
-        told = count["acknowledged"] + self.lost
-        return f"{self.lost or 'none'} of {told} acknowledged rows lost"
+        acknowledged = count["acknowledged"] + self.lost
+        return f"{self.lost or 'none'} of {acknowledged} acknowledged rows lost"
 
 
 def crash(victim: Node, patience: str | float = PATIENCE) -> Rows:
@@ -84,7 +85,7 @@ def crash(victim: Node, patience: str | float = PATIENCE) -> Rows:
 
 
 def bring_back_standbys(server: Node) -> None:
-    """With a node still out after an earlier drill, the next crash would cost the quorum."""
+    """Let each node rejoin that is still out, because the next crash would cost the quorum."""
     for node in outsiders(server.lab):
         if node.name != server.name:
             print(f"{node.name} is still out of the cluster, so it first gets a new copy.")
@@ -93,12 +94,12 @@ def bring_back_standbys(server: Node) -> None:
         until_whole(server.lab)
 
 
-def usual_latency(client: Writer) -> float:
+def measure_latency(client: Writer) -> float:
     """Let the client write for a while, and return its median time. Raises StudentError."""
-    before = _acknowledged(client, ROWS_BEFORE, since=0, within="resource")
+    before = _await_acknowledgements(client, ROWS_BEFORE, since=0, within="resource")
     if not before:
         raise StudentError(WRITES_AT_FIRST, "it does not")
-    return median(one.took for one in before)
+    return median(write.took for write in before)
 
 
 def await_heir(client: Writer, off: float) -> None:
@@ -106,7 +107,7 @@ def await_heir(client: Writer, off: float) -> None:
     progress_events.publish(
         progress_events.Step("now", "waiting for the fencing, and for a promotion")
     )
-    if later := _acknowledged(client, ROWS_AFTER, since=off, within="failover"):
+    if later := _await_acknowledgements(client, ROWS_AFTER, since=off, within="failover"):
         progress_events.report_step(f"{later[0].server} takes rows after {later[0].at - off:.0f} s")
 
 
@@ -115,7 +116,7 @@ def _crash(victim: Node, patience: str | float) -> Rows:
     replication = f"tcp sport 5432 ip daddr != {lab.settings.host_address}"
     progress_events.report_step(f"a client writes rows to {victim.name}")
     with Writer(make_address(lab, PRIMARY), patience) as client:
-        latency = usual_latency(client)
+        latency = measure_latency(client)
         try:
             progress_events.report_step("cutting the replication")
             with drop_packets(victim, replication):
@@ -130,25 +131,30 @@ def _crash(victim: Node, patience: str | float) -> Rows:
                 victim.start()
     progress_events.report_step(f"waiting for the boot of {victim.name}")
     victim.wait_for_ssh()
-    return fates(client, cut, off, latency)
+    return compare_rows(client, cut, off, latency)
 
 
-def _acknowledged(client: Writer, count: int, *, since: float, within: str) -> list[Write]:
+def _await_acknowledgements(
+    client: Writer, count: int, *, since: float, within: str
+) -> list[Write]:
     """Wait for so many acknowledgements, and return those that came."""
     # The cluster is idle while a standby reconnects, so an idle cluster is no reason to give up.
     wait_for(lambda: len(client.acknowledged(since=since)) >= count, within, patience=inf)
     return client.acknowledged(since=since)
 
 
-def fates(client: Writer, cut: float, off: float, latency: float) -> Rows:
-    """Compare what the client was told with what the new primary has."""
+def compare_rows(client: Writer, cut: float, off: float, latency: float) -> Rows:
+    """Compare what the client was told with what the new primary has.
+
+    `cut` and `off` are the monotonic times at which the replication and the power were cut.
+    """
     later = client.acknowledged(since=off)
     stored = client.stored() if later else None
     events: list[tuple[float, str]] = []
-    for one in client.writes:
-        lost = one.told == "acknowledged" and stored is not None and one.number not in stored
-        events.append((one.at - off, "acknowledged, and lost" if lost else one.told))
-    last = max(one.at for one in client.acknowledged() if one.at < off)
+    for write in client.writes:
+        lost = write.outcome == "acknowledged" and stored is not None and write.number not in stored
+        events.append((write.at - off, "acknowledged, and lost" if lost else write.outcome))
+    last = max(write.at for write in client.acknowledged() if write.at < off)
     end_of_gap = later[0] if later else client.writes[-1]
     return Rows(
         events=events,
@@ -160,12 +166,12 @@ def fates(client: Writer, cut: float, off: float, latency: float) -> Rows:
 
 
 def crash_and_rejoin(lab: Lab) -> Rows:
-    """The drill of the checks. It leaves the cluster as whole as it can."""
+    """Crash the primary for the checks, and then make the cluster as whole as possible."""
     with suppress(HalabError):
         until_whole(lab)
     old = primary(lab)
     slots = query(old.address, SLOTS)
-    with copy_owed(old):
+    with record_copy_as_undo(old):
         rows = _crash(old, patience="fact")  # on a busy machine, every write may take a second
         with suppress(HalabError):
             if old.name in missing(lab):

@@ -1,4 +1,4 @@
-"""What a server's pg_hba.conf on the disk would demand of a client after the next reload.
+"""Work out what a server's pg_hba.conf would demand of a client after the next reload.
 
 A connection shows only the rules in force, and a check must not reload a student's server. So we
 apply the rules ourselves (PostgreSQL's manual, The pg_hba.conf File). In doubt, the client gets in.
@@ -21,31 +21,37 @@ WITH_PASSWORD = ("scram-sha-256", "md5", "password")
 NO, MAYBE, YES = range(3)
 
 
-def invalid(rules: list[list]) -> str:
-    """The first mistake in these rows of `RULES`; empty if there is none."""
+def find_invalid_line(rules: list[list]) -> str:
+    """Describe the first mistake in these rows of `RULES`; empty if there is none."""
     for number, error, kind, *_ in rules:
         if kind is None:
             return f"line {number} of its pg_hba.conf is invalid: {error or 'see the log'}"
     return ""
 
 
-def methods(rules: list[list], client: str, database: str, user: str) -> list[str]:
-    """The methods that may admit a client. `client` is its address; empty for the local socket."""
-    found = []
+def list_methods(rules: list[list], client: str, database: str, user: str) -> list[str]:
+    """Return the methods that may admit a client.
+
+    `rules` are rows of `RULES`. `client` is an address, or empty for the local socket.
+    """
+    methods = []
     for _, _, kind, databases, users, network, mask, method in rules:
         if kind is None:
             continue
         match = min(
-            _place(kind, network, mask, client), _database(databases, database), _name(users, user)
+            _match_address(kind, network, mask, client),
+            _match_database(databases, database),
+            _match_name(users, user),
         )
         if match != NO and method != "reject":
-            found.append(method)
+            methods.append(method)
         if match == YES:
             break
-    return found
+    return methods
 
 
-def _place(kind: str, network: str, mask: str | None, client: str) -> int:
+def _match_address(kind: str, network: str, mask: str | None, client: str) -> int:
+    """Return NO, MAYBE or YES: whether a rule's type and address match the client."""
     if kind == "local" or not client:
         return YES if kind == "local" and not client else NO
     if mask:
@@ -57,35 +63,36 @@ def _place(kind: str, network: str, mask: str | None, client: str) -> int:
     return YES if kind == "host" and (mask or network == "all") else MAYBE
 
 
-def _database(names: list[str], database: str) -> int:
+def _match_database(names: list[str], database: str) -> int:
     if database == "replication":  # `all` does not match such a connection
         return YES if database in names else NO
-    match = _name(names, database)
+    match = _match_name(names, database)
     if match == NO and ("sameuser" in names or "samerole" in names):
         return MAYBE
     return match
 
 
-def _name(names: list[str], name: str) -> int:
+def _match_name(names: list[str], name: str) -> int:
+    """Return NO, MAYBE or YES: whether a rule's list of users or databases has this name."""
     if name in names or "all" in names:
         return YES
-    return MAYBE if any(one.startswith(("+", "/")) for one in names) else NO
+    return MAYBE if any(entry.startswith(("+", "/")) for entry in names) else NO
 
 
-def refusal(server: Node, client: Node, options: logins.Options) -> str:
-    """Why the user postgres of a node could not log in with these options; empty if it could.
+def find_refusal(server: Node, client: Node, options: logins.Options) -> str:
+    """Say why the user postgres of a node could not log in with these options; empty if it could.
 
     On the server itself, it uses the local socket. Raises StudentError.
     """
     user, source = options["user"], "" if client is server else str(client.address)
-    possible = methods(query(server.address, RULES), source, options["dbname"], user)
+    possible = list_methods(query(server.address, RULES), source, options["dbname"], user)
     if not possible:
         return f"no line admits the user {user}"
     if any(method not in WITH_PASSWORD for method in possible):
         return ""
-    password = logins.password(client, options)
-    kept = dict(query(server.address, "select rolname, rolpassword from pg_authid")).get(user)
-    if any(logins.fits(password, user, kept or "", method) for method in possible):
+    password = logins.find_password(client, options)
+    stored = dict(query(server.address, "select rolname, rolpassword from pg_authid")).get(user)
+    if any(logins.is_accepted(password, user, stored or "", method) for method in possible):
         return ""
     has = "one that does not fit" if password else "none"
     return f"it asks for the password of {user}, and {client.name} has {has}"

@@ -1,4 +1,4 @@
-"""How a standby logs in at another server: its connection string, and its password."""
+"""Work out how a standby logs in at another server: its connection string, and its password."""
 
 import hashlib
 import hmac
@@ -23,27 +23,27 @@ PASSFILE = "/var/lib/postgresql/.pgpass"
 Options = dict[str, str]
 
 
-def _unescaped(text: str) -> str:
+def _unescape(text: str) -> str:
     return re.sub(r"\\(.)", r"\1", text)
 
 
 def parse_conninfo(text: str) -> Options:
-    """keyword -> value of a connection string, in either of its two forms."""
+    """Return keyword -> value of a connection string, which may be pairs or a URI."""
     if not re.match("postgres(ql)?://", text):
-        return {key: _unescaped(quoted or plain) for key, quoted, plain in PAIR.findall(text)}
+        return {key: _unescape(quoted or plain) for key, quoted, plain in PAIR.findall(text)}
     try:
         parts = urlsplit(text)
     except ValueError:
         return {}
     login, _, hosts = parts.netloc.rpartition("@")
     user, _, password = login.partition(":")
-    found = {"host": re.sub(r":\d+", "", hosts), "user": user, "password": password}
-    found = {key: unquote(value) for key, value in found.items() if value}
-    return found | dict(parse_qsl(parts.query))
+    options = {"host": re.sub(r":\d+", "", hosts), "user": user, "password": password}
+    options = {key: unquote(value) for key, value in options.items() if value}
+    return options | dict(parse_qsl(parts.query))
 
 
-def conninfo(options: Options) -> str:
-    """The connection string with these options."""
+def format_conninfo(options: Options) -> str:
+    """Return the connection string with these options."""
     words = []
     for key, value in options.items():
         escaped = re.sub(r"['\\]", r"\\\g<0>", value)
@@ -51,17 +51,17 @@ def conninfo(options: Options) -> str:
     return " ".join(words)
 
 
-def hosts(node: Node, options: Options) -> dict[str, str]:
-    """address -> its name, for each server in a connection string."""
-    found = {}
+def resolve_hosts(node: Node, options: Options) -> dict[str, str]:
+    """Return address -> host name, for each server that these options name."""
+    names = {}
     for name in (options.get("hostaddr") or options.get("host", "")).split(","):
         for line in node.run("getent ahostsv4 %s", name).stdout.splitlines():
-            found[line.split()[0]] = name
-    return found
+            names[line.split()[0]] = name
+    return names
 
 
-def redirected(options: Options, name: str, address: object) -> Options:
-    """The options with which a standby would replicate from `name`, if that had this address."""
+def redirect(options: Options, name: str, address: object) -> Options:
+    """Return the options with which a standby would replicate from `name` at this address."""
     if options.get("hostaddr") and "," not in options.get("host", ","):
         name = options["host"]
     # `host` still selects the line of a password file, while `hostaddr` says where to connect.
@@ -78,29 +78,29 @@ def redirected(options: Options, name: str, address: object) -> Options:
     }
 
 
-def password(node: Node, options: Options) -> str:
-    """The password that the user postgres would send from this node; empty if it has none."""
+def find_password(node: Node, options: Options) -> str:
+    """Return the password that the user postgres would send from this node; empty without one."""
     if options.get("password"):
         return options["password"]
     return parse_passfile(node.run(PASSWORDS, options.get("passfile") or PASSFILE).stdout, options)
 
 
 def parse_passfile(text: str, options: Options) -> str:
-    """The password in the first line that matches a connection; empty if there is none."""
+    """Return the password in the first line that matches a connection; empty if none does."""
     wanted = [options[key] for key in ("host", "port", "dbname", "user")]
     for line in text.splitlines():
         if entry := ENTRY.match(line):
             pairs = zip(entry.groups()[:4], wanted, strict=True)
-            if all(field == "*" or _unescaped(field) == value for field, value in pairs):
-                return _unescaped(entry[5])
+            if all(field == "*" or _unescape(field) == value for field, value in pairs):
+                return _unescape(entry[5])
     return ""
 
 
-def fits(password: str, user: str, kept: str, method: str) -> bool:
-    """Whether this method accepts a password, if pg_authid has `kept` for the user (RFC 5802)."""
+def is_accepted(password: str, user: str, stored: str, method: str) -> bool:
+    """Tell whether a method accepts a password, if pg_authid has `stored` for it (RFC 5802)."""
     if not password:
         return False
-    if scram := SCRAM.fullmatch(kept):
+    if scram := SCRAM.fullmatch(stored):
         if not password.isascii():
             return True  # the server would normalize it first, which we do not imitate
         salted = hashlib.pbkdf2_hmac(
@@ -109,4 +109,4 @@ def fits(password: str, user: str, kept: str, method: str) -> bool:
         key = hmac.digest(salted, b"Client Key", "sha256")
         return hashlib.sha256(key).digest() == b64decode(scram[3])
     digest = hashlib.md5((password + user).encode(), usedforsecurity=False).hexdigest()
-    return method != "scram-sha-256" and kept == f"md5{digest}"
+    return method != "scram-sha-256" and stored == f"md5{digest}"

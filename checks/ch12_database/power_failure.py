@@ -1,4 +1,4 @@
-"""The power failure of all nodes, before the exercise of the cold start."""
+"""Prepare and end the power failure of all nodes, around chapter 12's exercise of a cold start."""
 
 from contextlib import suppress
 from math import inf
@@ -12,7 +12,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common.crash_test import wait_for
-from .database import cold_start, eager, in_cluster, missing, until_whole
+from .database import cold_start, is_in_cluster, list_joining_at_boot, missing, until_whole
 
 #: A file on the nodes' disks, from our power failure until its end. It outlives the kernel.
 BLACKOUT = "/var/lib/halab-blackout"
@@ -20,13 +20,13 @@ BLACKOUT = "/var/lib/halab-blackout"
 LONGEST_DEADTIME = 30_000
 
 
-def announce(lab: Lab) -> None:
+def prepare(lab: Lab) -> None:
     """Note that the power is about to fail. Raises StudentError if that would do harm."""
     running = [node for node in lab if node.answers]
-    if names := eager(running):
-        seen = f"{', '.join(names)} would"
-        raise StudentError("no node joins at boot", seen, 'do the exercise "stay-out"')
-    if any(map(in_cluster, running)) and (lacks := missing(lab)):
+    if names := list_joining_at_boot(running):
+        clause = f"{', '.join(names)} would"
+        raise StudentError("no node joins at boot", clause, 'do the exercise "stay-out"')
+    if any(map(is_in_cluster, running)) and (lacks := missing(lab)):
         fix = "`tools.end_blackout(lab)` after a power failure; else let the old primary rejoin"
         raise StudentError("a primary with all its standbys", describe(lacks), fix)
     if running:
@@ -36,7 +36,7 @@ def announce(lab: Lab) -> None:
 
 
 def _shorten_election(node: Node) -> None:
-    """Chapter 07 accepts any long dc-deadtime, but a cold start waits for all of it."""
+    """Set a long dc-deadtime to 20 s. Chapter 07 accepts any, but a cold start waits for it."""
     option = "crm_attribute --type crm_config --name dc-deadtime"
     value = node.run(f"{option} --query --quiet").stdout.strip()
     if value and pacemaker.parse_duration(value) > LONGEST_DEADTIME:
@@ -45,7 +45,7 @@ def _shorten_election(node: Node) -> None:
         print(f"Your dc-deadtime of {value} would delay the cold start, so we have set 20s.")
 
 
-def _in_blackout(lab: Lab) -> bool:
+def _is_in_blackout(lab: Lab) -> bool:
     return any(node.answers and node.run("test -e %s", BLACKOUT).ok for node in lab)
 
 
@@ -59,9 +59,9 @@ def _power_cycle(lab: Lab) -> None:
     lab.each(lambda node: node.wait_for_ssh())
 
 
-def _comes_up(lab: Lab) -> bool:
-    """Wait for the database, if pacemaker runs on all nodes or is about to."""
-    if not wait_for(lambda: all(map(in_cluster, lab)), "daemon", patience=inf):
+def _await_database(lab: Lab) -> bool:
+    """Tell whether the database comes up. Waits only if pacemaker soon runs on all nodes."""
+    if not wait_for(lambda: all(map(is_in_cluster, lab)), "daemon", patience=inf):
         return False
     progress_events.report_step("waiting for the election of a DC, and for the promotion")
     return wait_for(lambda: not missing(lab), "election", patience=inf)
@@ -69,7 +69,7 @@ def _comes_up(lab: Lab) -> bool:
 
 def give_it_time(lab: Lab) -> None:
     """Wait for a cluster that the student has started. The exercise's checks report a failure."""
-    if _in_blackout(lab) and _comes_up(lab):
+    if _is_in_blackout(lab) and _await_database(lab):
         with suppress(HalabError):
             until_whole(lab)
 
@@ -78,14 +78,14 @@ def end_blackout(lab: Lab) -> None:
     """Start the cluster if the student has not, so that the exercise costs no points."""
     if not any(node.answers for node in lab):  # an interrupted cell has left our mark out of reach
         lab.each(node_repair.bring_up)
-    if not _in_blackout(lab):  # `blackout` may have refused to harm this cluster
+    if not _is_in_blackout(lab):  # `blackout` may have refused to harm this cluster
         print("There is no power failure of ours to end.")
         return
-    if _comes_up(lab):
+    if _await_database(lab):
         until_whole(lab)
         print("Your database runs.")
     else:
-        if not all(node.answers for node in lab) or any(map(in_cluster, lab)):
+        if not all(node.answers for node in lab) or any(map(is_in_cluster, lab)):
             _power_cycle(lab)  # an orderly stop would fail at a crashed server
         cold_start(lab)
         print("We have started your database.")

@@ -1,4 +1,4 @@
-"""Whether the standbys could follow whichever node becomes the primary, without a failover.
+"""Test without a failover whether the standbys could follow whichever node becomes the primary.
 
 A standby accepts replication connections as a primary does (PostgreSQL's manual, Cascading
 Replication). So each node can try today the connection that it would need after a failover.
@@ -51,37 +51,37 @@ AGENT = {"host": "localhost", "port": "5432", "dbname": "postgres", "user": "pos
 Settings = dict[str, str]
 
 
-def _reason(stderr: str) -> str:
+def _extract_reason(stderr: str) -> str:
     return PREFIX.sub("", stderr.strip().partition("\n")[0])
 
 
-def on_disk(node: Node, setting: str) -> str:
-    """The value that the files give a setting. Raises StudentError if the server refuses them."""
-    return _on_disk(node, [setting])[setting]
+def read_from_files(node: Node, setting: str) -> str:
+    """Return the value that the files give a setting. Raises StudentError for invalid files."""
+    return _read_all_from_files(node, [setting])[setting]
 
 
-def _on_disk(node: Node, names: list[str]) -> Settings:
+def _read_all_from_files(node: Node, names: list[str]) -> Settings:
     script = f"for name; do {BIN}/postgres -D {CONFIG} -C $name || exit; done"
     answer = node.run(f"{AS_POSTGRES} sh -c %s sh" + " %s" * len(names), script, *names)
     if not answer.ok:
-        raise StudentError("PostgreSQL would start again", _reason(answer.stderr))
+        raise StudentError("PostgreSQL would start again", _extract_reason(answer.stderr))
     return dict(zip(names, answer.stdout.split("\n"), strict=False))
 
 
-def settings(node: Node, *names: str) -> tuple[Settings, Settings]:
-    """These settings as they are in force, and as they would be after the server's next start."""
+def read_settings(node: Node, *names: str) -> tuple[Settings, Settings]:
+    """Return these settings twice: as they are now, and as after the server's next start."""
     rows = query(node.address, SETTINGS % ",".join(names))
     now = {name: value for name, value, _ in rows}
-    return now, now | _on_disk(node, [name for name, _, in_files in rows if in_files])
+    return now, now | _read_all_from_files(node, [name for name, _, in_files in rows if in_files])
 
 
-def cannot_follow(node: Node, heirs: list[Node]) -> str:
-    """Why a node could not stream from one of these as its primary; empty if it could."""
-    now, later = settings(node, "primary_conninfo", "primary_slot_name")
+def find_follow_problem(node: Node, heirs: list[Node]) -> str:
+    """Say why a node could not stream from one of the `heirs` as its primary; empty if it could."""
+    now, later = read_settings(node, "primary_conninfo", "primary_slot_name")
     variants = [now] if now == later else [now, later]
     for values in variants:
         for heir in heirs:
-            options = _towards(node, heir, values["primary_conninfo"])
+            options = _build_options_for(node, heir, values["primary_conninfo"])
             if not options:
                 ip = make_address(node.lab, PRIMARY)
                 return Problem(
@@ -89,12 +89,12 @@ def cannot_follow(node: Node, heirs: list[Node]) -> str:
                     f"set its `host` to {ip}, the address that follows the primary, and reload",
                     command=WHERE.format("primary_conninfo"),
                 )
-            if refusal := _refusal(node, options):
+            if refusal := _try_replication(node, options):
                 hint = f"let {CONFIG}/pg_hba.conf on {heir.name} admit the other nodes for "
                 hint += "`replication`, and reload"
                 is_refused = "pg_hba.conf" in refusal or "password" in refusal
-                seen = f"it could not replicate from {heir.name}: {refusal}"
-                return Problem(seen, hint) if is_refused else seen
+                problem = f"it could not replicate from {heir.name}: {refusal}"
+                return Problem(problem, hint) if is_refused else problem
             slot = values["primary_slot_name"]
             slots = "select slot_name from pg_replication_slots"
             if slot and [slot] not in query(heir.address, slots):
@@ -106,57 +106,59 @@ def cannot_follow(node: Node, heirs: list[Node]) -> str:
     return ""
 
 
-def _towards(node: Node, heir: Node, conninfo: str) -> logins.Options:
-    """The options with which a node would follow this primary; empty if it would not find it."""
+def _build_options_for(node: Node, heir: Node, conninfo: str) -> logins.Options:
+    """Return the options with which a node would follow `heir`; empty if it would not find it."""
     options = parse_conninfo(conninfo)
-    names = logins.hosts(node, options)
+    names = logins.resolve_hosts(node, options)
     name = names.get(make_address(node.lab, PRIMARY)) or names.get(str(heir.address))
-    return logins.redirected(options, name, heir.address) if name else {}
+    return logins.redirect(options, name, heir.address) if name else {}
 
 
-def _refusal(node: Node, options: logins.Options) -> str:
+def _try_replication(node: Node, options: logins.Options) -> str:
     """Connect to another node as a standby would. Returns the error; empty if there is none."""
     command = f"{AS_POSTGRES} {BIN}/psql --no-psqlrc --no-password -d %s -c IDENTIFY_SYSTEM"
-    answer = node.run(command, logins.conninfo(options))
-    return "" if answer.ok else _reason(answer.stderr) or "no answer"
+    answer = node.run(command, logins.format_conninfo(options))
+    return "" if answer.ok else _extract_reason(answer.stderr) or "no answer"
 
 
-def refuses_later(node: Node) -> str:
-    """Whom a server would lock out after its next reload; empty if it would admit all."""
+def find_lockout(node: Node) -> str:
+    """Say whom a server would lock out after its next reload; empty if it would admit all."""
     rules = query(node.address, hba.RULES)
-    if mistake := hba.invalid(rules):
+    if mistake := hba.find_invalid_line(rules):
         return mistake
     for other in node.lab:
         if other is not node:
-            options = _towards(other, node, on_disk(other, "primary_conninfo"))
-            if options and (refusal := hba.refusal(node, other, options)):
+            options = _build_options_for(other, node, read_from_files(other, "primary_conninfo"))
+            if options and (refusal := hba.find_refusal(node, other, options)):
                 return Problem(
                     f"its pg_hba.conf would not let {other.name} replicate: {refusal}",
                     "the server reads that file again at its next reload or start, so edit it now: "
                     "admit the other nodes to `replication`, with `trust`",
                     command=f"cat -n {CONFIG}/pg_hba.conf",
                 )
-    if refusal := hba.refusal(node, node, AGENT):
+    if refusal := hba.find_refusal(node, node, AGENT):
         return f"its pg_hba.conf would lock out the agent at the local socket: {refusal}"
     for user in ("app", "postgres"):
-        if "trust" not in hba.methods(rules, str(node.lab.settings.host_address), "app", user):
+        if "trust" not in hba.list_methods(rules, str(node.lab.settings.host_address), "app", user):
             return f"its pg_hba.conf would not trust the user {user} from the lab host"
     return ""
 
 
-def unfit(node: Node, primary: Node) -> str:
-    """The setting that would keep a server from one of the two roles; empty if there is none."""
-    now, later = settings(node, "listen_addresses", *NEEDED, *LIMITS)
-    primary_now, primary_later = (now, later) if node is primary else settings(primary, *LIMITS)
+def find_unfit_setting(node: Node, primary: Node) -> str:
+    """Name the setting that would keep a server from one of the two roles; empty if none would."""
+    now, later = read_settings(node, "listen_addresses", *NEEDED, *LIMITS)
+    primary_now, primary_later = (
+        (now, later) if node is primary else read_settings(primary, *LIMITS)
+    )
     cases = (("", now, primary_now), ("after its next start, ", later, primary_later))
-    for when, values, others in cases:
+    for when, values, of_primary in cases:
         if not _listens(node, values["listen_addresses"]):
             return f"{when}listen_addresses is '{values['listen_addresses']}'"
-        if flaw := flaw_of(values, others, len(node.lab.nodes) - 1):
+        if flaw := find_limit_flaw(values, of_primary, len(node.lab.nodes) - 1):
             hint = (
                 "give all nodes the same value: a standby cannot follow a primary with a higher one"
             )
-            differs = any(values[name] != others[name] for name in LIMITS)
+            differs = any(values[name] != of_primary[name] for name in LIMITS)
             return Problem(when + flaw, hint if differs else "", command=WHERE.format("max_"))
     for name, allowed in NEEDED.items():
         if later[name] not in allowed:
@@ -170,15 +172,15 @@ def unfit(node: Node, primary: Node) -> str:
 
 
 def _listens(node: Node, value: str) -> bool:
-    """Whether this value of listen_addresses covers the primary's address."""
+    """Tell whether this value of listen_addresses covers the primary's address."""
     names = [name.strip().strip('"') for name in value.split(",")]
     if {"*", "0.0.0.0"} & set(names):
         return True
-    return make_address(node.lab, PRIMARY) in logins.hosts(node, {"host": ",".join(names)})
+    return make_address(node.lab, PRIMARY) in logins.resolve_hosts(node, {"host": ",".join(names)})
 
 
-def flaw_of(values: Settings, of_primary: Settings, standbys: int) -> str:
-    """What is wrong with a server's values of `LIMITS`; empty if nothing."""
+def find_limit_flaw(values: Settings, of_primary: Settings, standbys: int) -> str:
+    """Say what is wrong with a server's values of `LIMITS`; empty if nothing."""
     if int(values["max_wal_senders"]) < standbys:
         return f"max_wal_senders is {values['max_wal_senders']}, for {standbys} standbys"
     # The roles can change, so more than the primary has is wrong, too.

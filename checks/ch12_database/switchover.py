@@ -1,4 +1,4 @@
-"""Whether the database's address would follow a new primary, according to the scheduler."""
+"""Ask the scheduler whether the database's address would follow a new primary."""
 
 from halab.cluster import scheduler
 from halab.cluster.pacemaker import Element
@@ -7,8 +7,8 @@ from halab.lab.node import Node
 from ..common.promotions import can_complete, copy_with_primary, index_steps, waits_for
 
 
-def flaw_of_switch(node: Node, cib: Element, heir: str) -> str:
-    """What would go wrong if this standby became the primary; empty if nothing."""
+def find_flaw(node: Node, cib: Element, heir: str) -> str:
+    """Say what would go wrong if the standby `heir` became the primary; empty if nothing."""
     graph = scheduler.compute_graph(node, copy_with_primary(cib, heir))
     steps = index_steps(graph)
     needed = {("DbIP", "stop"), ("DbIP", "start"), ("Db", "demote"), ("Db", "promote")}

@@ -81,7 +81,7 @@ def test_copies(lab: Lab) -> None:
         expected="the same database system identifier on every node",
         observed=differing,
         command=f"runuser -u postgres -- {BIN}/pg_controldata {DATA}",
-        says=lambda: _findings.unreadable(lab, identifiers),
+        says=lambda: _findings.explain_unreadable(lab, identifiers),
     )
     require_on_every_node(
         lab,
@@ -90,11 +90,11 @@ def test_copies(lab: Lab) -> None:
         within="now",
         expected="a data folder of postgres, with the mode 700 or 750, without recovery.conf",
         command=f"ls -la {DATA}",
-        says=_findings.unusable,
+        says=_findings.explain_unusable_folder,
     )
     marked = lab.each(lambda node: node.run(f"test -e {DATA}/standby.signal").ok)
-    asked = lab.nodes[0].run("cibadmin --query --xpath %s", "//primitive[@id='Db']")
-    by_hand = asked.status == NO_SUCH_OBJECT
+    db_resource = lab.nodes[0].run("cibadmin --query --xpath %s", "//primitive[@id='Db']")
+    by_hand = db_resource.status == NO_SUCH_OBJECT
     primaries = [name for name in marked if not marked[name]]
     # The agent marks the primary as a standby, too, until it promotes it.
     allowed_counts = (1,) if by_hand else (0, 1)
@@ -103,7 +103,7 @@ def test_copies(lab: Lab) -> None:
         expected="standby.signal on all nodes but one",
         observed=marked,
         command=f"ls {DATA}",
-        says=lambda: _findings.unmarked(marked),
+        says=lambda: _findings.explain_several_primaries(marked),
     )
     if by_hand:
         _require_stopped([node for node in lab if marked[node.name]])
@@ -160,7 +160,7 @@ def test_roles(lab: Lab) -> None:
 
     refusals: dict[str, str] = {}
 
-    def writable(node: Node) -> bool:
+    def is_writable(node: Node) -> bool:
         try:
             return query(node.address, "select pg_is_in_recovery()")[0][0] is False
         except StudentError as error:
@@ -168,31 +168,33 @@ def test_roles(lab: Lab) -> None:
                 refusals[node.name] = str(error.seen)
             return False
 
-    def view() -> dict[str, list[str]]:
+    def read_view() -> dict[str, list[str]]:
         refusals.clear()
         status = pacemaker.status(lab.nodes[0])
-        seen = {
+        view = {
             "the cluster runs Db on": sorted(status.resources.get("Db", ())),
             "it has promoted": [node for name, node in status.promoted if name == "Db"],
-            "writable": [node.name for node in lab if writable(node)],
+            "writable": [node.name for node in lab if is_writable(node)],
         }
-        return seen | {f"{name} refuses the check": [said] for name, said in refusals.items()}
+        return view | {f"{name} refuses the check": [error] for name, error in refusals.items()}
 
-    def is_right(seen: dict[str, list[str]]) -> bool:
+    def is_right(view: dict[str, list[str]]) -> bool:
         return (
-            len(seen["the cluster runs Db on"]) == len(lab.nodes)
-            and len(seen["writable"]) == 1
-            and seen["writable"] == seen["it has promoted"]
+            len(view["the cluster runs Db on"]) == len(lab.nodes)
+            and len(view["writable"]) == 1
+            and view["writable"] == view["it has promoted"]
             and not refusals
         )
 
     require_soon(
-        view,
+        read_view,
         is_right,
         within="election",
         expected="Db on every node, and one promoted server that alone is writable",
         command="crm_mon -1 --inactive",
-        says=lambda seen: _findings.roles(lab, seen["it has promoted"], seen["writable"], refusals),
+        says=lambda view: _findings.explain_roles(
+            lab, view["it has promoted"], view["writable"], refusals
+        ),
     )
     needs_met()
     unwatched = promotions.find_unmonitored_roles(lab.nodes[0], pacemaker.cib(lab.nodes[0]))
@@ -201,7 +203,7 @@ def test_roles(lab: Lab) -> None:
         expected="the cluster watches Db in both roles",
         observed=unwatched,
         command="crm configure show Db",
-        says=lambda: _findings.unwatched(unwatched),
+        says=lambda: _findings.explain_unmonitored_role(unwatched),
     )
 
 
@@ -214,15 +216,15 @@ def test_roles(lab: Lab) -> None:
 )
 def test_address(lab: Lab, cib: Element) -> None:
     """The address is on the primary, and would follow it in the right order"""
-    first, there = lab.nodes[0], with_virtual_ip(lab, PRIMARY)
+    first, db_lab = lab.nodes[0], with_virtual_ip(lab, PRIMARY)
     promoted = [node for name, node in pacemaker.status(first).promoted if name == "Db"]
     require_soon(
-        lambda: holder_names(there),
+        lambda: holder_names(db_lab),
         lambda names: len(names) == 1 and names == promoted,
         within="resource",
-        expected=f"only the primary holds {there.virtual_ip}",
+        expected=f"only the primary holds {db_lab.virtual_ip}",
         command="ip -brief address",
-        says=lambda names: _findings.misplaced(there, names, promoted),
+        says=lambda names: _findings.explain_misplaced_address(db_lab, names, promoted),
     )
     require(
         cib.find(".//primitive[@id='DbIP']") is not None,
@@ -230,49 +232,49 @@ def test_address(lab: Lab, cib: Element) -> None:
         observed="there is no such resource",
         command="crm_mon -1",
         says=lambda: Finding(
-            f"The primary holds {there.virtual_ip}, but the cluster has no resource called DbIP.",
+            f"The primary holds {db_lab.virtual_ip}, but the cluster has no resource called DbIP.",
             "let a resource with exactly that name manage the address",
         ),
     )
-    given = effective.resources(first, cib, promoted[0]).get("DbIP")
+    resource = effective.resources(first, cib, promoted[0]).get("DbIP")
     require(
-        given and given.params.get("ip") == str(there.virtual_ip),
-        expected=f"DbIP has the parameter ip={there.virtual_ip}",
-        observed=given and given.params.get("ip"),
+        resource and resource.params.get("ip") == str(db_lab.virtual_ip),
+        expected=f"DbIP has the parameter ip={db_lab.virtual_ip}",
+        observed=resource and resource.params.get("ip"),
         command="crm configure show DbIP",
         says=lambda: Finding(
-            f"The primary holds {there.virtual_ip}, but that is not the address of DbIP.",
-            f"set DbIP's parameter `ip` to {there.virtual_ip}, and let nothing else add it",
+            f"The primary holds {db_lab.virtual_ip}, but that is not the address of DbIP.",
+            f"set DbIP's parameter `ip` to {db_lab.virtual_ip}, and let nothing else add it",
         ),
     )
     expected = "at a planned switch: demote, stop the address; promote, start the address"
     cib = promotions.copy_as_managed(cib)  # maintenance is a finding of `healthy`
-    free = scheduler.copy_without_locations(cib)
+    unconstrained = scheduler.copy_without_locations(cib)
     for heir in reversed([node.name for node in lab if node.name not in promoted]):
-        wrong = switchover.flaw_of_switch(first, free, heir)
+        wrong = switchover.find_flaw(first, unconstrained, heir)
         require(
             not wrong,
             expected=expected,
             observed=wrong,
             command="crm configure show",
-            says=partial(_findings.bad_switch, cib, heir, wrong),
+            says=partial(_findings.explain_bad_switch, cib, heir, wrong),
         )
         require(
-            not switchover.flaw_of_switch(first, cib, heir),
+            not switchover.find_flaw(first, cib, heir),
             expected=expected,
             observed=f"a location constraint keeps the primary or its address from {heir}",
             command="crm configure show type:location",
-            says=partial(_findings.kept_from, first, cib, heir),
+            says=partial(_findings.explain_blocked_switch, first, cib, heir),
         )
     steps = promotions.index_steps(
-        scheduler.compute_graph(first, promotions.copy_with_primary(free, None))
+        scheduler.compute_graph(first, promotions.copy_with_primary(unconstrained, None))
     )
     require(
         ("DbIP", "stop") in steps and ("DbIP", "start") not in steps,
         expected="the address runs only on a primary",
         observed="without a primary, it would run on a standby",
         command="crm configure show type:colocation",
-        says=lambda: _findings.on_a_standby(cib),
+        says=lambda: _findings.explain_address_on_standby(cib),
     )
     restarted = promotions.copy_with_primary(recovery.copy_after_restart(cib), promoted[0])
     require(
@@ -308,28 +310,28 @@ def test_streaming(lab: Lab) -> None:
         expected="a new row is soon on every node",
         observed=f"it is missing on {', '.join(behind)}",
         command="psql -h NODE -U app -c 'select count(*) from rows'",
-        says=lambda: _findings.stale(lab, behind),
+        says=lambda: _findings.explain_stale_standbys(lab, behind),
     )
     server = chapter_12.primary(lab)
 
-    def cannot_follow(node: Node) -> str:
+    def find_follow_problem(node: Node) -> str:
         heirs = [other for other in lab if other not in (node, server)]
-        return standbys.cannot_follow(node, heirs)
+        return standbys.find_follow_problem(node, heirs)
 
     require_on_every_node(
         lab,
-        cannot_follow,
+        find_follow_problem,
         "",
         within="resource",
         expected="each node could stream from whichever node becomes the primary",
         command=f"cat {CONFIG}/pg_hba.conf; grep -r ^primary_conninfo {CONFIG}",
-        says=lambda node, seen: explain_problem(
-            f"If {node.name} had to follow another primary", seen
+        says=lambda node, problem: explain_problem(
+            f"If {node.name} had to follow another primary", problem
         ),
     )
     require_on_every_node(
         lab,
-        standbys.refuses_later,
+        standbys.find_lockout,
         "",
         expected="after its next reload, each server still admits all who need it",
         command="psql -h NODE -U postgres -c 'table pg_hba_file_rules'",
@@ -337,7 +339,7 @@ def test_streaming(lab: Lab) -> None:
     )
     require_on_every_node(
         lab,
-        lambda node: standbys.unfit(node, server),
+        lambda node: standbys.find_unfit_setting(node, server),
         "",
         expected="each server's settings suit both roles",
         command="psql -h NODE -U postgres -c 'table pg_file_settings'",
@@ -354,10 +356,10 @@ def test_streaming(lab: Lab) -> None:
 def test_stays_out(lab: Lab) -> None:
     """No node starts the cluster or the database at boot"""
 
-    def at_boot(node: Node) -> list[str]:
+    def list_starters(node: Node) -> list[str]:
         units = search_boot_scripts(node, "^ExecStart")  # a masked unit has no text
-        found = [name for name in ("corosync", "pacemaker") if f"{name}.service" in units]
-        found += [
+        starters = [name for name in ("corosync", "pacemaker") if f"{name}.service" in units]
+        starters += [
             f"{name} starts the cluster" for name in search_boot_scripts(node, STARTS_CLUSTER)
         ]
         # Debian's generator takes a missing file for `auto`. Only `disabled` forbids every start.
@@ -366,17 +368,17 @@ def test_stays_out(lab: Lab) -> None:
         through_generator = mode == "auto" and "postgresql.service" in units
         through_other_unit = "multi-user.target" in others or others.intersection(units)
         if through_generator or (through_other_unit and mode != "disabled"):
-            found.append("postgresql")
-        return found
+            starters.append("postgresql")
+        return starters
 
     require_on_every_node(
         lab,
-        at_boot,
+        list_starters,
         [],
         within="now",
         expected="none of them starts at boot",
         command="systemctl is-enabled corosync pacemaker postgresql",
-        says=_findings.started_at_boot,
+        says=_findings.explain_start_at_boot,
     )
 
 
@@ -392,36 +394,39 @@ def test_synchronous(lab: Lab) -> None:
 
     require_on_every_node(
         lab,
-        _mode,
+        _describe_commit_mode,
         "it waits",
         expected="a commit waits for a standby",
         command="psql -h NODE -U app -c 'show synchronous_standby_names'",
-        says=_findings.not_synchronous,
+        says=_findings.explain_not_synchronous,
     )
     require_on_every_node(
         lab,
-        lambda node: _mode(node, restarted=True),
+        lambda node: _describe_commit_mode(node, restarted=True),
         "it waits",
         expected="a commit also waits for a standby after the server's next start",
         command=f"grep -r ^synchronous_ {CONFIG} {DATA}/postgresql.auto.conf",
-        says=partial(_findings.not_synchronous, restarted=True),
+        says=partial(_findings.explain_not_synchronous, restarted=True),
     )
 
 
-def _mode(node: Node, *, restarted: bool = False) -> str:
-    """Whether the application's commits would wait for a standby there. Raises StudentError."""
+def _describe_commit_mode(node: Node, *, restarted: bool = False) -> str:
+    """Return "it waits" if the application's commits would wait for a standby, or else why not.
 
-    def setting(name: str) -> str:
+    With `restarted`, judge the settings after the server's next start. Raises StudentError.
+    """
+
+    def read_setting(name: str) -> str:
         sql = f"select setting, source from pg_settings where name = '{name}'"
         value, source = query(node.address, sql, "app")[0]
         # What a role, a database or the command line sets wins over the files.
         from_files = restarted and source in standbys.FILES
-        return standbys.on_disk(node, name) if from_files else value
+        return standbys.read_from_files(node, name) if from_files else value
 
     others = [other.name for other in node.lab if other is not node]
-    if flaw := database.flaw_of(setting("synchronous_standby_names"), others):
+    if flaw := database.find_standby_names_flaw(read_setting("synchronous_standby_names"), others):
         return flaw
-    level = setting("synchronous_commit")
+    level = read_setting("synchronous_commit")
     return "it waits" if level in WAITING else f"synchronous_commit is {level}"
 
 
@@ -433,7 +438,7 @@ def crashed(lab: Lab) -> Rows:
         if error.expected != failover.WRITES_AT_FIRST:
             raise
         sentence = "The primary acknowledges no row, even before the drill has broken anything."
-        with hinted(lambda: _findings.waiting_cause(lab, sentence, empty=False)):
+        with hinted(lambda: _findings.explain_by_standby_names(lab, sentence, empty=False)):
             raise Mismatch(error.expected, error.seen) from None
 
 
@@ -454,7 +459,7 @@ def test_goes_on(lab: Lab, crashed: Rows) -> None:
         expected="a new primary acknowledges rows",
         observed="no row was acknowledged",
         command="crm_mon -1",
-        says=lambda: _findings.waiting_cause(
+        says=lambda: _findings.explain_by_standby_names(
             lab, "After the primary had lost its power, no server acknowledged a row.", empty=False
         ),
     )
@@ -474,7 +479,7 @@ def test_no_lost_row(lab: Lab, crashed: Rows) -> None:
         expected="no acknowledged row is lost",
         observed="some are missing on the new primary",
         command="tools.crash(tools.primary(lab))",
-        says=lambda: _findings.waiting_cause(
+        says=lambda: _findings.explain_by_standby_names(
             lab, "The new primary lacks rows that the old one had acknowledged.", empty=True
         ),
     )

@@ -23,7 +23,7 @@ EVERY, PATIENCE = 0.02, 1
 ERRORS = (DatabaseError, InterfaceError, OSError)
 #: What a query has seen if the server did not answer, or did not trust the client.
 SILENT, PASSWORD = "no answer", "it asks for a password"
-Told = Literal["acknowledged", "failed", "unknown"]
+Outcome = Literal["acknowledged", "failed", "unknown"]
 
 
 @dataclass(frozen=True)
@@ -33,7 +33,7 @@ class Write:
     number: int
     at: float
     took: float
-    told: Told
+    outcome: Outcome
     server: str = ""
 
 
@@ -51,26 +51,26 @@ def connect(host: object, user: str, patience: str | float) -> Connection:
 
 
 def query(host: object, sql: str, user: str = "postgres") -> list[list[Any]]:
-    """The rows of one statement in the database `app`. Raises StudentError."""
+    """Run one statement in the database `app`, and return its rows. Raises StudentError."""
 
     def run() -> list[list[Any]]:
         try:
-            with _closed(connect(host, user, "daemon")) as link:
-                return link.run(sql) or []
+            with _close_afterwards(connect(host, user, "daemon")) as connection:
+                return connection.run(sql) or []
         except ERRORS as error:
-            said = error.args[0]["M"] if isinstance(error, DatabaseError) else SILENT
-            raise StudentError(f"PostgreSQL answers at {host}", said) from None
+            message = error.args[0]["M"] if isinstance(error, DatabaseError) else SILENT
+            raise StudentError(f"PostgreSQL answers at {host}", message) from None
 
     return answers.ask(run, list[list[Any]], "SQL", str(host), user, sql)
 
 
 @contextmanager
-def _closed(link: Connection) -> Iterator[Connection]:
+def _close_afterwards(connection: Connection) -> Iterator[Connection]:
     try:
-        yield link
+        yield connection
     finally:
         with suppress(*ERRORS):
-            link.close()
+            connection.close()
 
 
 class Writer:
@@ -95,43 +95,48 @@ class Writer:
         self._thread.join()
         for collected in probe.collectors:
             zero = self.writes[0].at if self.writes else 0
-            collected.append((zero, self._history(zero)))
+            collected.append((zero, self._build_history(zero)))
 
-    def _history(self, zero: float) -> History:
-        """The writes as a timeline shows them, on a clock that begins at `zero`."""
+    def _build_history(self, zero: float) -> History:
+        """Return the writes as a timeline shows them, on a clock that begins at `zero`."""
         samples = []
-        for one in self.writes:
-            samples.append(Sample(one.at - zero, one.at + one.took - zero, one.server or None))
+        for write in self.writes:
+            samples.append(
+                Sample(write.at - zero, write.at + write.took - zero, write.server or None)
+            )
         return History(samples, answer="write")
 
     def acknowledged(self, *, since: float = 0) -> list[Write]:
-        return [one for one in self.writes if one.told == "acknowledged" and one.at >= since]
+        """Return the acknowledged writes that were sent from this monotonic time on."""
+        return [
+            write for write in self.writes if write.outcome == "acknowledged" and write.at >= since
+        ]
 
     def stored(self) -> set[int]:
-        """The numbers of our rows that the server has now. Raises StudentError."""
+        """Return the numbers of our rows that the server has now. Raises StudentError."""
         return {row[0] for row in query(self.host, f"select n from rows where run = {self.run}")}
 
     def _write(self) -> None:
         while not self._ended.wait(EVERY):
             began = time.monotonic()
             try:
-                link = connect(self.host, "app", self.patience)
+                connection = connect(self.host, "app", self.patience)
             except ERRORS:
                 self._note(began, "failed")
                 self._ended.wait(0.2)
                 continue
-            with _closed(link):
-                while self._insert(link) and not self._ended.wait(EVERY):
+            with _close_afterwards(connection):
+                while self._insert(connection) and not self._ended.wait(EVERY):
                     pass
 
-    def _insert(self, link: Connection) -> bool:
+    def _insert(self, connection: Connection) -> bool:
         """Write one row. Returns whether the connection is still of use."""
         # Without parameters, the driver sends one message. Its answer comes after the commit.
         row = f"{self.run}, {len(self.writes)}"
         sql = f"insert into rows values ({row}) returning current_setting('cluster_name')"
         began = time.monotonic()
         try:
-            ((server,),) = link.run(sql)
+            ((server,),) = connection.run(sql)
         except DatabaseError as error:
             # A server that shuts down says FATAL, and may have committed the row before.
             self._note(began, "failed" if error.args[0].get("V") == "ERROR" else "unknown")
@@ -142,5 +147,7 @@ class Writer:
             return True
         return False
 
-    def _note(self, began: float, told: Told, server: str = "") -> None:
-        self.writes.append(Write(len(self.writes), began, time.monotonic() - began, told, server))
+    def _note(self, began: float, outcome: Outcome, server: str = "") -> None:
+        self.writes.append(
+            Write(len(self.writes), began, time.monotonic() - began, outcome, server)
+        )

@@ -21,7 +21,7 @@ AFTER_ROLES = f"12/address 12/streaming 12/synchronous {DRILL}"
 
 
 def standby(lab):
-    return chapter_12._standbys(lab)[-1]
+    return chapter_12._list_standbys(lab)[-1]
 
 
 def sql(node, statement):
@@ -127,7 +127,7 @@ def servers_that_ask_for_a_password(lab):
 @mutant("12/address", DRILL)
 def an_address_that_avoids_a_standby(lab):
     """A ban keeps the address, and with it the primary, from one node."""
-    with configured(lab, f"crm resource ban DbIP {chapter_12._standbys(lab)[0].name}"):
+    with configured(lab, f"crm resource ban DbIP {chapter_12._list_standbys(lab)[0].name}"):
         yield
 
 
@@ -176,9 +176,9 @@ def orders_that_are_symmetrical(lab):
 @mutant("12/streaming", DRILL)
 def a_standby_that_replays_nothing(lab):
     """One standby streams, and its replay is paused."""
-    chapter_12._pause(lab)
+    chapter_12._pause_replay(lab)
     yield
-    chapter_12._resume(lab)
+    chapter_12._resume_replay(lab)
 
 
 @mutant("12/streaming", DRILL)

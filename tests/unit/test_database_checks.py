@@ -58,8 +58,8 @@ def test_any_password_survives_a_connection_string_and_a_password_file():
     chance = random.Random(12)
     for _ in range(300):
         word = "".join(chance.choices("ab :'\\=*[@/é", k=chance.randint(1, 8)))
-        options = logins.redirected({"password": word}, "db", "10.0.0.1")
-        assert logins.parse_conninfo(logins.conninfo(options)) == options
+        options = logins.redirect({"password": word}, "db", "10.0.0.1")
+        assert logins.parse_conninfo(logins.format_conninfo(options)) == options
         escaped = re.sub(r"[:\\]", r"\\\g<0>", word)
         assert logins.parse_passfile(f"#\ndb:*:*:postgres:{escaped}\n", options) == word
         assert isinstance(logins.parse_conninfo(f"postgres://{word}"), dict)
@@ -67,7 +67,7 @@ def test_any_password_survives_a_connection_string_and_a_password_file():
 
 def test_the_first_matching_line_of_a_password_file_counts():
     text = "db:5432:app:copy:one\n*:5432:replication:copy:two\n*:*:*:*:three\n"
-    options = logins.redirected({"user": "copy"}, "db", "10.0.0.1")
+    options = logins.redirect({"user": "copy"}, "db", "10.0.0.1")
     assert logins.parse_passfile(text, options) == "two"
     assert logins.parse_passfile(text.splitlines()[0], options) == ""
 
@@ -94,7 +94,7 @@ MD5 = "md54c26056abf2ed00b4d54417834a86c8d"
     ids=lambda value: str(value)[:6],
 )
 def test_a_password_must_fit_what_the_server_keeps(password, kept, method, fits):
-    assert logins.fits(password, "copy", kept, method) is fits
+    assert logins.is_accepted(password, "copy", kept, method) is fits
 
 
 def rule(method, network="10.0.0.0", mask="255.255.255.0", database="replication", user="all"):
@@ -114,14 +114,14 @@ def rule(method, network="10.0.0.0", mask="255.255.255.0", database="replication
     ],
 )
 def test_the_first_rule_for_replication_from_an_address_decides(rules, admitted):
-    assert bool(hba.methods(rules, "10.0.0.1", "replication", "copy")) is admitted
+    assert bool(hba.list_methods(rules, "10.0.0.1", "replication", "copy")) is admitted
 
 
 def test_only_a_rule_that_surely_matches_hides_the_later_ones():
     rules = [rule("md5", user="other"), rule("cert", user="+group"), rule("md5"), rule("trust")]
-    assert hba.methods(rules, "10.0.0.1", "replication", "copy") == ["cert", "md5"]
-    assert hba.methods(rules, "10.0.0.1", "app", "copy") == []
-    assert hba.methods([rule("trust", database="all")], "", "app", "copy") == []
+    assert hba.list_methods(rules, "10.0.0.1", "replication", "copy") == ["cert", "md5"]
+    assert hba.list_methods(rules, "10.0.0.1", "app", "copy") == []
+    assert hba.list_methods([rule("trust", database="all")], "", "app", "copy") == []
 
 
 @pytest.mark.parametrize(
@@ -133,8 +133,8 @@ def test_a_password_on_the_disk_needs_a_standby_that_knows_it(password, refusal,
     monkeypatch.setattr(hba, "query", lambda _, sql: answers[sql == hba.RULES])
     file = SimpleNamespace(stdout=f"*:*:*:copy:{password}")
     client = SimpleNamespace(name="b", address="10.0.0.1", run=lambda *_: file)
-    options = logins.redirected({"user": "copy"}, "db", "10.0.0.2")
-    found = hba.refusal(SimpleNamespace(address=""), client, options)
+    options = logins.redirect({"user": "copy"}, "db", "10.0.0.2")
+    found = hba.find_refusal(SimpleNamespace(address=""), client, options)
     assert found.rpartition(", and ")[2] == refusal
 
 
@@ -148,7 +148,7 @@ def test_a_password_on_the_disk_needs_a_standby_that_knows_it(password, refusal,
 )
 def test_all_servers_need_the_same_limits(changed, flaw):
     usual = dict.fromkeys(standbys.LIMITS, "10")
-    assert standbys.flaw_of(usual | changed, usual, 2) == flaw
+    assert standbys.find_limit_flaw(usual | changed, usual, 2) == flaw
 
 
 @pytest.mark.parametrize(
@@ -176,7 +176,7 @@ def test_the_files_decide_after_a_restart_unless_the_role_has_a_setting(source, 
 
     files = {"synchronous_standby_names": "*", "synchronous_commit": "off"}
     monkeypatch.setattr(checks, "query", query)
-    monkeypatch.setattr(standbys, "on_disk", lambda node, name: files[name])
+    monkeypatch.setattr(standbys, "read_from_files", lambda node, name: files[name])
     node = SimpleNamespace(address="", lab=[SimpleNamespace(name=name) for name in "ab"])
-    assert checks._mode(node) == "it waits"
-    assert checks._mode(node, restarted=True) == after
+    assert checks._describe_commit_mode(node) == "it waits"
+    assert checks._describe_commit_mode(node, restarted=True) == after

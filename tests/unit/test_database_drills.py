@@ -75,7 +75,7 @@ def steps(monkeypatch):
     done = []
     monkeypatch.setattr(power_failure, "_power_cycle", lambda _: done.append("power"))
     monkeypatch.setattr(power_failure, "cold_start", lambda _: done.append("start"))
-    monkeypatch.setattr(power_failure, "_comes_up", lambda _: done.append("wait"))
+    monkeypatch.setattr(power_failure, "_await_database", lambda _: done.append("wait"))
     return done
 
 
@@ -83,7 +83,7 @@ def test_a_refused_blackout_is_not_ended_with_a_power_cut(steps, monkeypatch):
     monkeypatch.setattr(power_failure, "missing", lambda _: {"c": "does not stream"})
     lab = Disks()
     with pytest.raises(StudentError, match="a primary with all its standbys"):
-        power_failure.announce(lab)
+        power_failure.prepare(lab)
     chapter.give_it_time(lab)
     chapter.end_blackout(lab)
     assert steps == []
@@ -116,7 +116,7 @@ def test_a_blackout_is_also_ended_if_no_node_has_its_power_back(steps, monkeypat
     monkeypatch.setattr(power_failure, "missing", lambda _: {})
     monkeypatch.setattr(power_failure.node_repair, "bring_up", lambda n: vars(n).update(answers=1))
     lab = Disks()
-    power_failure.announce(lab)
+    power_failure.prepare(lab)
     for node in lab:
         node.answers = False
     chapter.end_blackout(lab)
@@ -126,7 +126,7 @@ def test_a_blackout_is_also_ended_if_no_node_has_its_power_back(steps, monkeypat
 def test_a_blackout_is_ended_once(steps, monkeypatch):
     monkeypatch.setattr(power_failure, "missing", lambda _: {})
     lab = Disks()
-    power_failure.announce(lab)
+    power_failure.prepare(lab)
     chapter.end_blackout(lab)
     chapter.end_blackout(lab)
     assert steps == ["wait", "power", "start"]

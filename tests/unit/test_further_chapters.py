@@ -34,14 +34,14 @@ def client(stored, *writes):
 
 def test_only_an_acknowledged_row_can_be_lost():
     told = "acknowledged acknowledged unknown unknown failed acknowledged".split()
-    rows = failover.fates(client({0, 3, 5}, *enumerate(told)), cut=0.5, off=3.5, latency=0)
+    rows = failover.compare_rows(client({0, 3, 5}, *enumerate(told)), cut=0.5, off=3.5, latency=0)
     assert [fate for _, fate in rows.events] == [told[0], "acknowledged, and lost", *told[2:]]
     assert (rows.lost, rows.acknowledged_alone, rows.gap, rows.heir) == (1, 1, 4, "b")
     assert repr(rows) == "1 of 3 acknowledged rows lost"
 
 
 def test_without_a_new_primary_there_is_no_heir():
-    rows = failover.fates(client(None, (0, "acknowledged"), (9, "failed")), 1, 2, 0)
+    rows = failover.compare_rows(client(None, (0, "acknowledged"), (9, "failed")), 1, 2, 0)
     assert (rows.heir, rows.gap) == ("", 9)
 
 
@@ -60,7 +60,7 @@ def test_a_row_has_failed_only_if_the_server_refused_it(error, told):
 
     made = writer.Writer("nowhere")
     assert not made._insert(SimpleNamespace(run=run))
-    assert [one.told for one in made.writes] == [told]
+    assert [one.outcome for one in made.writes] == [told]
 
 
 def test_the_client_refuses_to_work_outside_the_lab_host(settings, monkeypatch):
@@ -100,12 +100,12 @@ def test_a_chapter_that_rebuilds_has_packages_which_mark_its_begin():
     "setting", ["*", "ANY 1 (*)", "first 1(a,b)", "1 (a, b, c)", 'B, "a"', "any 1 ( * )"]
 )
 def test_any_one_standby_may_confirm(setting):
-    assert database.flaw_of(setting, ["a", "b"]) == ""
+    assert database.find_standby_names_flaw(setting, ["a", "b"]) == ""
 
 
 @pytest.mark.parametrize("setting", ["", "a", "2 (*)", "ANY 2 (a, b)", "FIRST 1 (a, c)"])
 def test_a_setting_without_a_standby_or_without_a_spare_one_has_a_flaw(setting):
-    assert database.flaw_of(setting, ["a", "b"])
+    assert database.find_standby_names_flaw(setting, ["a", "b"])
 
 
 def test_one_failed_request_among_many_shows_in_red():

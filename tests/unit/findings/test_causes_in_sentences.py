@@ -172,15 +172,15 @@ def test_a_missing_colocation_or_order(cluster):
     lab, cib = cluster()
     left_behind = balancing.explain_left_behind(lab, "pacemaker", f"it stayed on {lab[1].name}")
     assert "no colocation ties ClusterIP" in cause(left_behind)
-    assert "no colocation ties DbIP" in cause(database.on_a_standby(cib))
+    assert "no colocation ties DbIP" in cause(database.explain_address_on_standby(cib))
     assert "no order puts" in cause(database.explain_failed_cold_start(cib))
 
 
 def test_a_server_that_was_not_reloaded(cluster, monkeypatch):
     lab, _ = cluster()
-    monkeypatch.setattr(database.standbys, "on_disk", lambda *_: "ANY 1 (*)")
+    monkeypatch.setattr(database.standbys, "read_from_files", lambda *_: "ANY 1 (*)")
     monkeypatch.setattr(database, "query", lambda *_: [[""]])
-    assert "has not loaded" in cause(database.not_synchronous(lab[1], None))
+    assert "has not loaded" in cause(database.explain_not_synchronous(lab[1], None))
 
 
 def test_a_preference_above_the_stickiness(cluster):

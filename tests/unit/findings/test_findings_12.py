@@ -17,7 +17,7 @@ GOOD = """<constraints>
 
 
 def explain(text):
-    return findings.bad_switch(etree.fromstring(text), "b", "the address would stay behind")
+    return findings.explain_bad_switch(etree.fromstring(text), "b", "the address would stay behind")
 
 
 def test_good_constraints_are_not_blamed():
@@ -42,18 +42,18 @@ def test_the_wrong_constraint_is_named(old, new, said):
     ("value", "said"), [("", "empty"), ("ANY 1 (b)", "leaves out c"), ("2 (*)", "stops all writes")]
 )
 def test_each_wrong_list_of_standbys_has_its_own_sentence(value, said):
-    assert said in findings.names_flaw(value, ["b", "c"]).clause
+    assert said in findings.find_names_cause(value, ["b", "c"]).clause
 
 
 def test_the_messages_of_a_normal_start_or_promotion_hide_no_error():
     log = "FATAL:  bad\nLOG:  selected new timeline ID: 2\nFATAL:  the database system is starting"
-    assert findings.last_error(log) == "bad"
+    assert findings.find_last_error(log) == "bad"
 
 
 def test_only_the_constraint_that_blocks_a_switchover_is_named(monkeypatch):
     rules = '<constraints><rsc_location id="liked"/><rsc_location id="ban"/></constraints>'
     cib = etree.fromstring(f"<cib><configuration>{rules}</configuration></cib>")
     monkeypatch.setattr(
-        findings.switchover, "flaw_of_switch", lambda _, trial, __: trial.findall(".//*[@id='ban']")
+        findings.switchover, "find_flaw", lambda _, trial, __: trial.findall(".//*[@id='ban']")
     )
-    assert findings.kept_from(None, cib, "b").hint.endswith("remove ban")
+    assert findings.explain_blocked_switch(None, cib, "b").hint.endswith("remove ban")
