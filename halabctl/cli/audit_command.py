@@ -11,7 +11,7 @@ from halab.core import manifests
 from halab.core.errors import ImageError
 from halab.core.settings import load
 from halabctl.checker.image_shell import ImageShell
-from halabctl.cli.lab_host_entry import as_owner, as_root
+from halabctl.cli.lab_host_entry import as_owner, become_root
 from halabctl.root_side.images.root_file_system import Image
 
 FOLDER = our_checks.get_chapter_folder("16-placement")
@@ -33,7 +33,7 @@ def audit(file: Path, quorum_device: bool, as_json: bool) -> int:
     with as_owner():
         cib = manifests.import_course_module(FOLDER / "saved_cib.py").read(file)
     image = Image(load())
-    as_root()
+    become_root()
     if not image.built:
         message = "the audit runs pacemaker's tools from the nodes' image, which is not built"
         raise ImageError(message, fix="halab image")

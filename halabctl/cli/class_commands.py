@@ -8,7 +8,7 @@ import click
 
 from halabctl.cli import preview, submit_command
 from halabctl.cli.class_progress import Display
-from halabctl.cli.lab_host_entry import as_owner, as_root, screen
+from halabctl.cli.lab_host_entry import as_owner, become_root, screen
 from halabctl.machine import doctor
 lazy from halabctl.classroom import grading
 lazy from halabctl.classroom.request import Request, Terminal
@@ -100,11 +100,11 @@ def grade(*, as_json: bool = False, **options: Any) -> int:
     Example: halab grade hand-ins --chapters 01-05 --out results
     """
     terminal = Terminal(
-        say=lambda text: click.echo(preview.printable(text), err=as_json),
-        warn=lambda text: click.echo(preview.printable(text), err=True),
+        say=lambda text: click.echo(preview.mask_control_characters(text), err=as_json),
+        warn=lambda text: click.echo(preview.mask_control_characters(text), err=True),
         preview=partial(preview.show, as_json=as_json),
         progress=partial(Display, screen, as_json=as_json),
-        as_root=as_root,
+        as_root=become_root,
         as_owner=as_owner,
         require=doctor.require,
     )

@@ -14,7 +14,7 @@ from rich.table import Table
 lazy from halabctl.classroom.job import Outcome
 
 #: The table shows at most this many students.
-SHOWN = 16
+MAX_ROWS = 16
 
 
 class Display:
@@ -38,11 +38,11 @@ class Display:
         self.began_at = time.monotonic()
         self.chapters = 0
         self.begun: set[tuple[str, str]] = set()  # a failed lab begins its chapters again
-        self.live = Live(console=console, get_renderable=self._table, transient=True)
-        self.shown = console.is_interactive and not as_json
+        self.live = Live(console=console, get_renderable=self._make_table, transient=True)
+        self.is_live = console.is_interactive and not as_json
 
     def __enter__(self) -> Display:
-        if self.shown:
+        if self.is_live:
             self.live.start()
         return self
 
@@ -52,41 +52,41 @@ class Display:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        if self.shown:
+        if self.is_live:
             self.live.stop()
 
     def expect(self, students: int, chapters: int) -> None:
-        """Say how many students will be graded, and how many chapters must run for that."""
+        """Note how many students will be graded, and how many chapters must run for that."""
         self.progress.update(self.task, total=students)
         self.chapters = chapters
 
     def began(self, student: str, chapter: str) -> None:
-        """A student's chapter begins to run."""
+        """Show that a student's chapter begins to run."""
         self.running[student] = (chapter, time.monotonic())
         self.begun.add((student, chapter))
         if self.as_json:
             click.echo(json.dumps({"student": student, "running": chapter}))
-        elif not self.shown:
+        elif not self.is_live:
             done = len(self.begun) - len(self.running)
             elapsed = time.monotonic() - self.began_at
             text = f"{student} begins {chapter}; {describe_progress(done, self.chapters, elapsed)}"
             self.live.console.print(text, markup=False, highlight=False)
 
     def graded(self, outcome: Outcome) -> None:
-        """A student's work is graded, or could not be."""
+        """Show a student's result, or why there is none."""
         self.running.pop(outcome.student, None)
         self.progress.advance(self.task)
         done = self.progress.tasks[0].completed
         self.progress.update(self.task, rate=3600 * done / (time.monotonic() - self.began_at))
         if self.as_json:
-            click.echo(_json(outcome))
+            click.echo(_format_result_as_json(outcome))
         else:
-            self.live.console.print(line(outcome), markup=False, highlight=False)
+            self.live.console.print(format_result(outcome), markup=False, highlight=False)
 
-    def _table(self) -> RenderableType:
-        """The students whose labs run now, above the bar."""
+    def _make_table(self) -> RenderableType:
+        """Return the table of the students whose labs run now, above the progress bar."""
         table = Table("student", "chapter", "minutes", box=None)
-        for student, (chapter, since) in list(self.running.items())[:SHOWN]:
+        for student, (chapter, since) in list(self.running.items())[:MAX_ROWS]:
             table.add_row(student, chapter, f"{(time.monotonic() - since) / 60:.1f}")
         return Group(table, self.progress) if self.running else self.progress
 
@@ -96,12 +96,12 @@ def describe_progress(done: int, chapters: int, elapsed: float) -> str:
     text = f"{done} of {chapters} chapters are done"
     if not done:
         return text
-    left = elapsed / done * (chapters - done)
-    end = time.strftime("%H:%M", time.localtime(time.time() + left))
-    return f"{text}, and the rest takes about {math.ceil(left / 60)} min, until {end}"
+    seconds_left = elapsed / done * (chapters - done)
+    end = time.strftime("%H:%M", time.localtime(time.time() + seconds_left))
+    return f"{text}, and the rest takes about {math.ceil(seconds_left / 60)} min, until {end}"
 
 
-def line(outcome: Outcome) -> str:
+def format_result(outcome: Outcome) -> str:
     """Return a student's result as one line of text."""
     if outcome.error:
         if outcome.error.startswith("no grade"):
@@ -111,7 +111,7 @@ def line(outcome: Outcome) -> str:
     return f"{outcome.student}: {', '.join(scores) or 'nothing to grade'}"
 
 
-def _json(outcome: Outcome) -> str:
+def _format_result_as_json(outcome: Outcome) -> str:
     """Return a student's result as one line of JSON."""
     points = {chapter.name: chapter.points for chapter in outcome.chapters}
     facts = {"student": outcome.student, "points": points, "seconds": outcome.seconds}

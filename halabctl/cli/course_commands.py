@@ -1,4 +1,4 @@
-"""The commands about the course: JupyterLab, chapters, checks, drills, the student edition."""
+"""The commands about the course: `halab lab`, `run`, `check`, `reset`, `restore` and `student`."""
 
 import os
 import stat
@@ -25,15 +25,15 @@ from halab.lab.lab import get_current_lab
 from halabctl import chapter_choice
 from halabctl.cli import own_folders, snapshot_lab
 from halabctl.cli.lab_host_entry import (
-    _run_and_publish,
     as_owner,
-    jupyterlab_open,
-    only_run,
-    printer,
+    hold_lab,
+    is_jupyterlab_open,
+    make_printer,
+    rerun_and_cache_snapshots,
     rerun_inside,
     run_inside,
     screen,
-    started_host,
+    start_host_for_run,
 )
 from halabctl.cli.refusals import LateRefusingCommand, refuse_wrong_use
 from halabctl.root_side import container, lent_folders
@@ -76,7 +76,9 @@ FOLDER = click.Path(path_type=Path, file_okay=False)
     "--browser/--no-browser", default=True, help="open the page in a browser, if there is one"
 )
 @click.option("--solved", is_flag=True, help="open the complete chapters, with all solutions")
-def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, solved: bool) -> int:
+def jupyterlab(
+    folder: Path, port: int | None, address: IPv4Address, browser: bool, solved: bool
+) -> int:
     """Open JupyterLab with your own copies of the chapters.
 
     They are in FOLDER, by default `work`. Starts the lab host if it is not running, and resumes a
@@ -107,7 +109,7 @@ def desk(folder: Path, port: int | None, address: IPv4Address, browser: bool, so
         "solved" if solved else "student",
         port,
         get_current_lab().settings.paths.desk,
-        printer(),
+        make_printer(),
         address=str(address),
         browser=browser,
     )
@@ -164,18 +166,18 @@ def run(
     screen.stderr = as_json
     results = lent_folders.resolved(results) if results else None
     names: list[str] = []
-    busy = False
+    is_lab_busy = False
     with suppress(HalabError, OSError):  # the run itself meets these errors, and records them
         names = chapter_choice.select_from_options(first, last, listed)
-        busy = saved_clusters.is_run_in_progress(get_current_lab().settings.paths)
+        is_lab_busy = saved_clusters.is_run_in_progress(get_current_lab().settings.paths)
     if results:  # before the run writes its page there
         run_command.refuse_own_copies(results, names, notebooks)
     # A part, and a run that will be refused, must leave the results of the running one alone.
-    alone = not (part or (busy and results))
-    around = run_folder.begun(results, started, names)
-    with around if alone else nullcontext(run_folder.Begun(results)) as run:
+    owns_folder = not (part or (is_lab_busy and results))
+    folder_context = run_folder.prepare(results, started, names)
+    with folder_context if owns_folder else nullcontext(run_folder.RunFolder(results)) as run:
         if markdown_file and not student_side.is_here():
-            _forget(markdown_file)
+            _remove_old_report(markdown_file)
         refuse_wrong_use()
         request = run_command.Request(
             asked=chapter_choice.select_from_options(first, last, listed),
@@ -188,12 +190,12 @@ def run(
         )
         lab = get_current_lab()
         if markdown_file and not lab.host.inside:  # notebooks cannot write there
-            _refuse_output(markdown_file.absolute(), {})
+            _require_writable(markdown_file.absolute(), {})
         run.code, path = run_command.execute(lab, request)
         if markdown_file and path and path.exists():
-            report = run_command.graded(lab, path)
+            report = run_command.load_trusted_report(lab, path)
             with as_owner():
-                _write(markdown_file, export.as_markdown(report))
+                _write_report(markdown_file, export.as_markdown(report))
     return run.code
 
 
@@ -241,14 +243,14 @@ def check(
         (markdown_file, export.as_markdown),
     ):
         if path:
-            _refuse_output(path.absolute(), outputs)
+            _require_writable(path.absolute(), outputs)
             outputs[path.absolute()] = render
     if evidence:
-        _refuse_output(evidence.absolute(), outputs)
+        _require_writable(evidence.absolute(), outputs)
     for stale in filter(None, [*outputs, evidence]):
-        _forget(stale)
-    known = runner.list_chapters()
-    names = [resolve_name(name, known) for name in chapters]
+        _remove_old_report(stale)
+    checked = runner.list_chapters()
+    names = [resolve_name(name, checked) for name in chapters]
     if more and not more.is_dir():
         raise UsageError(f"--checks: no such folder: {more}", fix="name an existing folder")
     if more and lent_folders.contain(lent_folders.resolved(more / "test.py")):
@@ -258,7 +260,7 @@ def check(
         )
     lab = get_current_lab()
     names = names or select_runnable(
-        [name for name in chapter_choice.select_range(None, None) if name in known], lab.settings
+        [name for name in chapter_choice.select_range(None, None) if name in checked], lab.settings
     )
     if not lab.host.inside:
         if more or manifests.list_teacher_folders():
@@ -270,26 +272,26 @@ def check(
         narrate("checking"),
         runner.temporary_folder() as folder,
     ):
-        path, kept = folder / "report.json", folder / "answers"
+        path, answers_file = folder / "report.json", folder / "answers"
         if student_side.is_here():
-            _refuse_own_checker(more, verbose, evidence)
+            _refuse_root_only_options(more, verbose, evidence)
             report = client.grade(names, path)
         else:
-            keep = kept if evidence else None
+            keep = answers_file if evidence else None
             report = runner.run(names, path, more=more, verbose=verbose, keep=keep)
-        answers = kept.read_text() if kept.exists() else ""
+        answers = answers_file.read_text() if answers_file.exists() else ""
         with as_owner():
             for path, render in outputs.items():
-                _write(path, render(report))
+                _write_report(path, render(report))
             if evidence:
-                _write(evidence.absolute(), answers)
+                _write_report(evidence.absolute(), answers)
         verdict_table.show(report)
     lab.close()
     return report.exit_code
 
 
-def _refuse_own_checker(more: Path | None, verbose: bool, evidence: Path | None) -> None:
-    """Raise UsageError for options that need the checks in this process's reach."""
+def _refuse_root_only_options(more: Path | None, verbose: bool, evidence: Path | None) -> None:
+    """Raise UsageError for options that work only where this process can run the checks itself."""
     for option, given in (("--checks", more), ("--verbose", verbose), ("--evidence", evidence)):
         if given:
             raise UsageError(
@@ -298,7 +300,7 @@ def _refuse_own_checker(more: Path | None, verbose: bool, evidence: Path | None)
             )
 
 
-def _write(path: Path, text: str) -> None:
+def _write_report(path: Path, text: str) -> None:
     """Write a file of the report. A link that a notebook put there is replaced, not followed."""
     if lent_folders.contain(place := lent_folders.resolved(path)):
         with lent_folders.pinned(place.parent) as folder:
@@ -309,7 +311,7 @@ def _write(path: Path, text: str) -> None:
         path.write_text(text)  # such as /dev/stdout
 
 
-def _forget(path: Path) -> None:
+def _remove_old_report(path: Path) -> None:
     """Remove the report of an earlier command, which would outlast a failure of this one."""
     place = lent_folders.resolved(path)
     with suppress(OSError), as_owner(), lent_folders.pinned(place.parent) as folder:
@@ -317,10 +319,10 @@ def _forget(path: Path) -> None:
             (folder / place.name).unlink()
 
 
-def _refuse_output(path: Path, taken: dict[Path, Callable]) -> None:
-    """Raise UsageError if this file cannot take the report.
+def _require_writable(path: Path, taken: dict[Path, Callable]) -> None:
+    """Raise UsageError if a report cannot be written to this path.
 
-    `taken`: the files of its other forms.
+    `taken` has the paths that the report's other formats already use.
     """
     lent_folders.resolved(path)
     if path in taken:
@@ -351,13 +353,13 @@ def reset(chapter: str) -> int:
         return 0
     chapter_choice.refuse_untrusted_working_directory()
     if not lab.host.inside:
-        host = started_host()
+        host = start_host_for_run()
         clusters.ask_at_limit(lab)
         snapshot_lab.fill_cache(host, name)
-        return _run_and_publish(host)
+        return rerun_and_cache_snapshots(host)
     clusters.ask_at_limit(lab)  # before the lines of progress, which would cover the question
-    with only_run(lab, "`halab reset`"), narrate("resetting"):
-        reset_to(lab, name, printer())
+    with hold_lab(lab, "`halab reset`"), narrate("resetting"):
+        reset_to(lab, name, make_printer())
     screen.print(f"the lab is at the start of {name}")
     _mention_kernels(lab)
     return 0
@@ -377,17 +379,18 @@ def restore(number: int | None, copy: bool = False) -> int:
     lab = get_current_lab()
     number = (number or 0) if copy else exchange.choose(lab, number)
     if not lab.host.inside:
-        return run_inside(started_host(), *sys.argv[1:])
-    with only_run(lab, "`halab restore`"), narrate("waiting for the nodes to boot"):
+        return run_inside(start_host_for_run(), *sys.argv[1:])
+    with hold_lab(lab, "`halab restore`"), narrate("waiting for the nodes to boot"):
         bring_back = exchange.start_from if copy else exchange.restore
-        bring_back(lab, number, printer())
+        bring_back(lab, number, make_printer())
     screen.print("the copy has booted" if copy else f"cluster {number} is back")
     _mention_kernels(lab)
     return 0
 
 
 def _mention_kernels(lab: Lab) -> None:
-    if jupyterlab_open(lab):
+    """Remind the user to restart the notebooks' kernels, if JupyterLab is open."""
+    if is_jupyterlab_open(lab):
         which = "other" if text_layout.FOR_CELL in os.environ else "open"
         screen.print(f"restart the kernels of your {which} notebooks: they know the old nodes")
 
@@ -453,18 +456,18 @@ def student(
         screen.print(f"{count} editions in {folder}", markup=False)
         return 0
     if course:
-        written, start = student_edition.write_course(folder, only), "nbgrader_config.py"
+        written, first_file = student_edition.write_course(folder, only), "nbgrader_config.py"
     else:
         staging.require_empty(folder)
         with staging.stage_in(folder) as stage:
-            written, start = student_edition.write_student(stage, only=only), "README.md"
+            written, first_file = student_edition.write_student(stage, only=only), "README.md"
             repository.make(stage, github, pass_points, only)
-    screen.print(f"{len(written)} files in {folder}; begin with {start}", markup=False)
-    _list_other_files(folder / "source" if course else folder)
+    screen.print(f"{len(written)} files in {folder}; begin with {first_file}", markup=False)
+    _print_other_files(folder / "source" if course else folder)
     return 0
 
 
-def _list_other_files(edition: Path) -> None:
+def _print_other_files(edition: Path) -> None:
     """Say what students get besides notebooks: a check may name a file that is secret."""
     paths = [path.relative_to(edition) for path in sorted(edition.rglob("*")) if path.is_file()]
     others = [str(path) for path in paths if path.suffix != ".ipynb" and ".git" not in path.parts]
@@ -477,16 +480,16 @@ def _write_editions(
 ) -> int:
     """Write an edition for each student of a class. Returns how many students it has."""
     students = class_list.read(roster, lambda text: click.echo(f"note: {text}", err=True))
-    names = {results.folder_name(one.id): one.id for one in students}
-    for name in names:
+    ids_by_folder = {results.folder_name(entry.id): entry.id for entry in students}
+    for name in ids_by_folder:
         staging.require_empty(folder / name)
     with staging.stage_in(folder) as stage:
-        for name, id in names.items():
-            student_edition.write_student(stage / name, Variant.for_student(id), only)
+        for name, student_id in ids_by_folder.items():
+            student_edition.write_student(stage / name, Variant.for_student(student_id), only)
             repository.make(stage / name, github, pass_points, only)
-    if names:  # all editions have the same files
-        _list_other_files(folder / list(names)[-1])
+    if ids_by_folder:  # all editions have the same files
+        _print_other_files(folder / list(ids_by_folder)[-1])
     return len(students)
 
 
-COMMANDS = (desk, run, check, reset, restore, student)
+COMMANDS = (jupyterlab, run, check, reset, restore, student)

@@ -12,7 +12,7 @@ from halab.desk.narration import narrate
 from halab.drills.lab_lock import lock_lab
 from halab.lab.lab import Lab, get_current_lab
 from halabctl import chapter_choice
-from halabctl.cli.lab_host_entry import rerun_inside, started_host
+from halabctl.cli.lab_host_entry import rerun_inside, start_host_for_run
 from halabctl.root_side import lent_folders
 lazy from halab.cluster import redaction
 lazy from halab.course import prerequisites
@@ -93,7 +93,9 @@ def drill(
         Target.parse(lab, target, expect or "")
     if not lab.host.inside:
         if out and lab.host.process:
-            started_host(out.absolute())  # the lab host sees only the folders that it was lent
+            start_host_for_run(
+                out.absolute()
+            )  # the lab host sees only the folders that it was lent
         return rerun_inside()
     if out:
         _require_writable(out)

@@ -25,11 +25,11 @@ from halab.lab.lab import Lab, get_current_lab
 from halabctl import chapter_choice
 from halabctl.cli import snapshot_lab
 from halabctl.cli.lab_host_entry import (
-    _run_and_publish,
-    only_run,
-    printer,
+    hold_lab,
+    make_printer,
+    rerun_and_cache_snapshots,
     rerun_inside,
-    started_host,
+    start_host_for_run,
 )
 from halabctl.run import exchange
 lazy from halab.core import manifests
@@ -75,7 +75,7 @@ def _resume_practice(lab: Lab) -> None:
         clusters.is_practice_cluster(lab)
         and saved_clusters.stopped_mark(lab.settings.paths).exists()
     ):
-        booting.resume(lab, printer())
+        booting.resume(lab, make_printer())
 
 
 def _ask_service(lab: Lab, action: str, name: str = "", seed: int = 0) -> Any:
@@ -88,7 +88,7 @@ def _ask_service(lab: Lab, action: str, name: str = "", seed: int = 0) -> Any:
 @contextmanager
 def _lock_lab(lab: Lab, who: str = "`halab incident`") -> Iterator[None]:
     """Lock the lab for this command, unless the run that executes this notebook has locked it."""
-    with only_run(lab, who, nests=True), clusters.act_as_command(), narrate():
+    with hold_lab(lab, who, reentrant=True), clusters.act_as_command(), narrate():
         yield
 
 
@@ -189,7 +189,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
     Without NAME, halab draws an incident that needs chapters 01 to 07 only. Without a seed, it
     prefers one that you have not tried.
     """
-    lab, print_line = get_current_lab(), printer()
+    lab, print_line = get_current_lab(), make_printer()
     if name and level:
         raise UsageError("an incident has its level", fix="give either NAME or --level")
     name = name or _choose_incident(lab, level, seed)
@@ -202,9 +202,9 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
     chapter_choice.refuse_untrusted_working_directory()
     way = chapter_choice.list_notebooks_up_to(after)
     if not lab.host.inside:
-        host = started_host()
+        host = start_host_for_run()
         snapshot_lab.fill_cache_to_end(host, after)
-        return _run_and_publish(host)
+        return rerun_and_cache_snapshots(host)
     with _lock_lab(lab):
         _resume_practice(lab)
         if attempt := record.find_open_attempt(lab.settings.paths):
@@ -352,7 +352,7 @@ def _leave_or_stay(lab: Lab, stay: bool) -> None:
     if stay:
         _tell(_Message("`halab incident leave` brings your own cluster back."))
     else:
-        exchange.end_practice(lab, printer())
+        exchange.end_practice(lab, make_printer())
 
 
 @incident.command()
@@ -371,4 +371,4 @@ def debrief() -> int:
 def leave(lab: Lab) -> None:
     """Bring your own cluster back, after --stay or an interruption. An open incident ends."""
     with _lock_lab(lab):
-        exchange.end_practice(lab, printer())
+        exchange.end_practice(lab, make_printer())

@@ -23,17 +23,17 @@ from halab.host.lab_host import Host
 from halab.lab.lab import Lab, get_current_lab
 from halabctl.cli import own_folders, snapshot_lab
 from halabctl.cli.lab_host_entry import (
-    _started_host,
-    as_root,
-    course_folders,
-    end,
+    announce_wait,
+    become_root,
+    ensure_host_runs,
     enter,
-    jupyterlab_open,
-    printer,
+    is_jupyterlab_open,
+    list_course_folders,
+    make_printer,
+    remove_lab,
     run_inside,
     screen,
     start_host,
-    waiting,
 )
 from halabctl.code_folders import TEMPLATES
 from halabctl.jupyter.kernel import papermill_arguments, papermill_paths
@@ -45,7 +45,7 @@ lazy from halabctl.jupyter.kernel import relay
 lazy from halabctl.run import booting
 
 #: Options after a command's first argument belong to the program that it starts.
-VERBATIM = {"ignore_unknown_options": True, "allow_interspersed_args": False}
+PASS_OPTIONS_THROUGH = {"ignore_unknown_options": True, "allow_interspersed_args": False}
 
 
 @click.command()
@@ -72,20 +72,22 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
     """
     lab = get_current_lab()
     if not lab.host.inside:
-        as_root()
+        become_root()
         host = Host(load())
-        with host.locked(waiting):
+        with host.locked(announce_wait):
             start_host(host, agreed=agreed)
-            own_folders.lend(host, course_folders(), [lent_folders.resolved(work)] if work else [])
+            own_folders.lend(
+                host, list_course_folders(), [lent_folders.resolved(work)] if work else []
+            )
             return _resume_inside(host) if empty else run_inside(host, "up")
-    whole = False
+    is_complete = False
     with lab_lock.lock_lab(lab, "`halab up`"):
         if saved_clusters.stopped_mark(lab.settings.paths).exists():
             with narrate("waiting for the nodes to boot"):
-                whole = booting.resume(lab, printer())
+                is_complete = booting.resume(lab, make_printer())
         # `lab.up` would replace the student's own rule for NAT, so we skip it for a complete lab.
-        if not whole and not empty:
-            lab.up(printer())
+        if not is_complete and not empty:
+            lab.up(make_printer())
     return 0
 
 
@@ -107,22 +109,22 @@ def status(as_json: bool) -> int:
     """
     lab = get_current_lab()
     if not lab.host.inside:
-        as_root()
+        become_root()
         if not lab.host.outdated and lab.host.running:
             return run_inside(lab.host, *sys.argv[1:])
-    seen = lab.status()
-    seen["run"] = seen["running"] and saved_clusters.is_run_in_progress(lab.settings.paths)
-    seen["command"] = (lab_lock.holder(lab.settings.paths) or "a command") if seen["run"] else ""
-    seen["faults_of"] = lab_lock.leftover(lab.settings.paths)
-    seen |= _on_disk(lab, running=seen["running"])
+    facts = lab.status()
+    facts["run"] = facts["running"] and saved_clusters.is_run_in_progress(lab.settings.paths)
+    facts["command"] = (lab_lock.holder(lab.settings.paths) or "a command") if facts["run"] else ""
+    facts["faults_of"] = lab_lock.leftover(lab.settings.paths)
+    facts |= _read_disk_status(lab, running=facts["running"])
     if as_json:
-        click.echo(json.dumps(seen, indent=1))
+        click.echo(json.dumps(facts, indent=1))
     else:
-        _print_status(lab, seen)
-    return 0 if seen["running"] else LabError.exit_code
+        _print_status(lab, facts)
+    return 0 if facts["running"] else LabError.exit_code
 
 
-def _on_disk(lab: Lab, *, running: bool) -> dict[str, object]:
+def _read_disk_status(lab: Lab, *, running: bool) -> dict[str, object]:
     """Is the lab stopped, with how many bytes, and which clusters has it replaced?"""
     host, paths = lab.host, lab.settings.paths
     stopped = not (
@@ -132,52 +134,54 @@ def _on_disk(lab: Lab, *, running: bool) -> dict[str, object]:
         "stopped": stopped,
         "size": saved_clusters.measure_size(paths.folder) if stopped else None,
         "incident": clusters.is_practice_cluster(lab),
-        "replaced": [one.model_dump() for one in saved_clusters.list_kept(paths)],
+        "replaced": [kept.model_dump() for kept in saved_clusters.list_kept(paths)],
     }
 
 
-def _print_status(lab: Lab, seen: dict) -> None:
-    """Print what `Lab.status` returns: a line for the lab, and one for each node."""
-    if seen["outdated"]:
+def _print_status(lab: Lab, facts: dict) -> None:
+    """Print the status for a person: the lab, each node, and each kept cluster."""
+    if facts["outdated"]:
         state = "running, but with an older version of halab (halab stop, then halab up)"
-    elif seen["running"]:
+    elif facts["running"]:
         state = "running"
     elif not lab.host.inside and lab.host.process:
         state = "does not answer (halab up says why)"
     elif lab.host.nodes_outlive_it:
         state = "incomplete: its machines still run (halab up, or halab down)"
-    elif seen["stopped"]:
-        size = f"{seen['size'] / 10**6:.0f} MB"
+    elif facts["stopped"]:
+        size = f"{facts['size'] / 10**6:.0f} MB"
         state = f"not running; it is stopped, and takes {size} of disk (halab up resumes it)"
     else:
         state = "not running"
-    screen.print(f"lab {seen['name']} ({seen['engine']}, {seen['release']}): {state}")
-    if seen["run"]:
-        screen.print(f"  {seen['command']} is in progress", markup=False)
-    if seen["faults_of"]:
+    screen.print(f"lab {facts['name']} ({facts['engine']}, {facts['release']}): {state}")
+    if facts["run"]:
+        screen.print(f"  {facts['command']} is in progress", markup=False)
+    if facts["faults_of"]:
         screen.print(
-            f"  broken: {seen['faults_of']} did not end in order, and has left its faults; "
+            f"  broken: {facts['faults_of']} did not end in order, and has left its faults; "
             "`halab up` takes them back"
         )
-    for node in seen["nodes"]:
+    for node in facts["nodes"]:
         answers = ", answers" if node["ssh"] else ""
         screen.print(f"  {node['name']}  {node['address']}  {node['state']}{answers}")
     if clusters.is_tour_cluster(lab):
         screen.print("  the cluster is the tour's; `halab tour --end` brings your own back")
-    elif seen["incident"]:
+    elif facts["incident"]:
         screen.print("  the cluster is an incident's; `halab incident leave` brings your own back")
-    for one in seen["replaced"]:
-        whose = "halab's" if one["maker"] else "your"
-        by = "an incident or the tour" if one["by"] == saved_clusters.INCIDENT else one["by"]
-        what = f"{whose} cluster that {by} replaced on {one['time']}"
-        if one["incident"]:
-            what += ", made for an incident"
-        elif one["chapters"]:
-            what += f", with the results of chapter {one['chapters']:02d}"
-        screen.print(f"  `halab restore {one['number']}`: {what}")
+    for kept in facts["replaced"]:
+        whose = "halab's" if kept["maker"] else "your"
+        replaced_by = (
+            "an incident or the tour" if kept["by"] == saved_clusters.INCIDENT else kept["by"]
+        )
+        description = f"{whose} cluster that {replaced_by} replaced on {kept['time']}"
+        if kept["incident"]:
+            description += ", made for an incident"
+        elif kept["chapters"]:
+            description += f", with the results of chapter {kept['chapters']:02d}"
+        screen.print(f"  `halab restore {kept['number']}`: {description}")
 
 
-@click.command(context_settings=VERBATIM)
+@click.command(context_settings=PASS_OPTIONS_THROUGH)
 @click.argument("node")
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 def ssh(node: str, command: tuple[str, ...]) -> NoReturn:
@@ -235,19 +239,19 @@ def stop() -> int:
             "halab stop cannot run inside the lab host, which it ends",
             fix="run it in a terminal of your machine",
         )
-    as_root()
+    become_root()
     is_private = lab.settings.capabilities.private_host
     if (host.nodes_outlive_it or not is_private) and not host.outdated:
         raise UsageError(
             f"the nodes of lab {name} do not run in its lab host, so halab does not stop them",
             fix="shut them down yourself; `halab up` goes on when they are back",
         )
-    desk = jupyterlab_open(lab)
+    had_jupyterlab = is_jupyterlab_open(lab)
     with suppress(HalabError):  # it is stopped already, or its broker is gone
         Client(host.paths.broker).ask("save_cluster")
     snapshot_lab.remove(host)
     ending.end(host)  # This also ends a command that runs in it and holds the lock.
-    with host.locked(waiting):
+    with host.locked(announce_wait):
         labs.migrate(host)
         if saved_clusters.is_resumable(host.paths) or host.nodes_outlive_it or not is_private:
             ending.stop(host)
@@ -255,7 +259,7 @@ def stop() -> int:
         else:
             ending.remove(host)
             screen.print(f"lab {name} is not running, and has no nodes to keep")
-    _mention_jupyterlab(desk)
+    _mention_jupyterlab(had_jupyterlab)
     return 0
 
 
@@ -274,10 +278,10 @@ def down(agreed: bool = False) -> int:
     lab = get_current_lab()
     if lab.host.inside:
         if not agreed:
-            clusters.make_room(lab, "halab down", printer())
-        lab.down(printer())
+            clusters.make_room(lab, "halab down", make_printer())
+        lab.down(make_printer())
         return 0
-    as_root()
+    become_root()
     if not agreed and saved_clusters.has_work(lab.settings.paths):
         loss = (
             f"lab {lab.settings.name} with your work on its nodes, and all that `halab restore` "
@@ -292,12 +296,12 @@ def down(agreed: bool = False) -> int:
         if not click.confirm(question, err=True):
             screen.print("nothing was removed")
             return 0
-    desk = jupyterlab_open(lab)
+    had_jupyterlab = is_jupyterlab_open(lab)
     snapshot_lab.remove(lab.host)
-    end(lab.host)
+    remove_lab(lab.host)
     batch_reports.remove(lab.settings.name)
     screen.print(f"lab {lab.settings.name} has ended")
-    _mention_jupyterlab(desk)
+    _mention_jupyterlab(had_jupyterlab)
     return 0
 
 
@@ -306,7 +310,7 @@ def _mention_jupyterlab(was_open: bool) -> None:
         screen.print("this also ended JupyterLab; run `halab lab` to open it again")
 
 
-@click.command(name="exec", context_settings=VERBATIM)
+@click.command(name="exec", context_settings=PASS_OPTIONS_THROUGH)
 @click.option("--root", "machine", is_flag=True, help="run it as root of your machine")
 @click.option("--up", "start", is_flag=True, help="first start the lab host, if it is not running")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
@@ -323,10 +327,10 @@ def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoR
         papermill_arguments.choose_lab(
             command, f"{network_guard.find_halab_command()} exec --up -- "
         )
-    if start and not get_current_lab().host.inside and (code := _resume_inside(_started_host())):
+    if start and not get_current_lab().host.inside and (code := _resume_inside(ensure_host_runs())):
         sys.exit(code)
     if not get_current_lab().host.inside:
-        as_root()
+        become_root()
         package_requests.serve(get_current_lab().host)
     enter(machine=machine)
     papermill_paths.check(command)
@@ -342,7 +346,7 @@ def execute(machine: bool, command: tuple[str, ...], start: bool = False) -> NoR
 
 @click.command(name="kernel")
 @click.option("--install", is_flag=True, help="only offer the kernel to all your Jupyter clients")
-def _kernel(install: bool) -> int:
+def prepare_kernel(install: bool) -> int:
     """Prepare the lab for the Jupyter kernel `halab`.
 
     The kernel starts the lab by itself, but it cannot wait for a first image or ask for sudo's
@@ -360,7 +364,7 @@ def _kernel(install: bool) -> int:
         click.echo(f"the kernel halab is in {folder}")
         return 0
     if not (host := get_current_lab().host).inside:
-        if code := _resume_inside(_started_host()):
+        if code := _resume_inside(ensure_host_runs()):
             return code
         if host.record.uid:
             relay.serve(host)
@@ -372,4 +376,4 @@ def _kernel(install: bool) -> int:
     return 0
 
 
-COMMANDS = (up, status, ssh, console, stop, down, execute, _kernel)
+COMMANDS = (up, status, ssh, console, stop, down, execute, prepare_kernel)

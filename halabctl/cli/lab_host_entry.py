@@ -1,6 +1,7 @@
-"""The way into the lab host: root by sudo, the lab host started, the same command again inside it.
+"""How a command gets into the lab host: it becomes root, starts the host, and reruns itself there.
 
-Outside the lab host a command only prepares. What it is about happens inside, as the lab's owner.
+Outside the lab host, a command only prepares. Its real work happens inside, as the lab's owner.
+This module also has what all commands share: their signal handling and their output.
 """
 
 import os
@@ -51,37 +52,37 @@ screen = Screen(highlight=False, soft_wrap=True, emoji=False)
 #: Starts a program in a new session. The caller must forward signals to it.
 _SETSID = ("setsid", "--wait", "setpriv", "--pdeathsig", "TERM")
 #: Starts a program in a new session, and forwards signals to it. For a caller that execs it.
-_RELAYED = (sys.executable, "-I", "-S", own_session.__file__)
+_OWN_SESSION = (sys.executable, "-I", "-S", own_session.__file__)
 
 
 def handle_signals() -> None:
     """Let Ctrl-C, SIGTERM and SIGHUP end this command in order."""
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    for number in _endings():
+    for number in _list_ending_signals():
         signal.signal(number, _interrupt)
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # while it is ignored, every program "succeeds"
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
 
 
-def _endings() -> list[int]:
-    """SIGTERM, even if our parent ignores it, and SIGHUP, unless nohup(1) has started us."""
+def _list_ending_signals() -> list[int]:
+    """Return the signals that end a command: SIGTERM, and SIGHUP unless nohup(1) has started us."""
     is_ignored = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
     return [signal.SIGTERM] if is_ignored else [signal.SIGTERM, signal.SIGHUP]
 
 
-def end_at_once() -> None:
-    """Let these signals end this process without a word: Python would print a traceback.
+def restore_default_signals() -> None:
+    """Let signals end this process silently, where Python would print a traceback.
 
     This is for the moment between the end of a command and that of its process.
     """
-    for number in (signal.SIGINT, *_endings()):
+    for number in (signal.SIGINT, *_list_ending_signals()):
         signal.signal(number, signal.SIG_DFL)
 
 
 def _interrupt(number: int, frame: object) -> NoReturn:
     """Treat a signal as Ctrl-C, once: a second one must not disturb the end of the first."""
-    for one in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(one, signal.SIG_IGN)
+    for ending_signal in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(ending_signal, signal.SIG_IGN)
     streams = select.poll()
     for stream in (1, 2):
         streams.register(stream, 0)
@@ -92,7 +93,7 @@ def _interrupt(number: int, frame: object) -> NoReturn:
     raise KeyboardInterrupt
 
 
-def as_root() -> None:
+def become_root() -> None:
     """Return if this process is root; otherwise run the same command again through sudo.
 
     Raises MachineLacks if there is no sudo, or if it refuses.
@@ -111,11 +112,15 @@ def as_root() -> None:
             fix="run halab as root, or as a user who may use sudo",
         )
     settings = [f"{name}={value}" for name, value in os.environ.items() if name.startswith(PREFIX)]
-    keep = mirror_access.sudo_options()
-    if keep and subprocess.run(["sudo", *keep, "env", "true"], check=False).returncode:
-        keep = []  # sudo has said why; most commands download nothing
+    keep_options = mirror_access.sudo_options()
+    if (
+        keep_options
+        and subprocess.run(["sudo", *keep_options, "env", "true"], check=False).returncode
+    ):
+        keep_options = []  # sudo has said why; most commands download nothing
     os.execvp(
-        "sudo", ["sudo", *keep, "env", *settings, *build_python_command("halab", *sys.argv[1:])]
+        "sudo",
+        ["sudo", *keep_options, "env", *settings, *build_python_command("halab", *sys.argv[1:])],
     )
 
 
@@ -136,16 +141,18 @@ def as_owner() -> Iterator[None]:
 
 
 def enter(*, machine: bool = False) -> Lab:
-    """The lab, seen from inside its host.
+    """Return the lab, from inside its lab host. Raises HostDown.
 
-    Outside the lab host, this process becomes the same command inside, with `machine` on the
-    machine's side. Raises HostDown.
+    Outside the lab host, this does not return: the process becomes the same command inside. With
+    `machine`, that runs on the machine's side.
     """
     lab = get_current_lab()
     if not lab.host.inside:
-        as_root()
-        touch(lab.host)
-        command = _command_inside(lab.host, *sys.argv[1:], machine=machine, apart=_RELAYED)
+        become_root()
+        mark_as_used(lab.host)
+        command = _make_command_inside(
+            lab.host, *sys.argv[1:], machine=machine, new_session=_OWN_SESSION
+        )
         if lab.host.record.has_two_sides and not machine:  # our caller may have left us open files
             os.closerange(3, max(map(int, os.listdir("/proc/self/fd"))) + 1)
         _join_limits(lab.host)
@@ -154,8 +161,8 @@ def enter(*, machine: bool = False) -> Lab:
     return lab
 
 
-def touch(host: Host) -> None:
-    """Note that somebody works in this lab: `halab down` asks, and the cache takes no disks."""
+def mark_as_used(host: Host) -> None:
+    """Record that somebody works in this lab, so `halab down` asks, and no snapshot is cached."""
     saved_clusters.untouched_mark(host.paths).unlink(missing_ok=True)
 
 
@@ -165,34 +172,40 @@ def rerun_inside(*, machine: bool = False) -> int:
     With `machine` it runs on the machine's side, as root. Unlike `enter`, this process waits, so
     that an interrupted command can end in order.
     """
-    as_root()
+    become_root()
     return run_inside(get_current_lab().host, *sys.argv[1:], machine=machine)
 
 
-def started_host(*folders: Path) -> Host:
+def start_host_for_run(*folders: Path) -> Host:
     """Become root, start the lab host unless it runs, and let notebooks write to these folders.
 
     They may also write to `runs/`, where the commands that run chapters put their results.
     """
     own_folders.refuse_foreign(RUNS, "allow that with `halab up --empty --work runs`")
-    runs = [RUNS] if RUNS in course_folders() else []
-    return _started_host(*runs, *folders)
+    runs = [RUNS] if RUNS in list_course_folders() else []
+    return ensure_host_runs(*runs, *folders)
 
 
-def _started_host(*folders: Path) -> Host:
-    """The same for a command without results, which leaves an unrelated `runs/` alone."""
-    as_root()
+def ensure_host_runs(*folders: Path) -> Host:
+    """Become root, start the lab host unless it runs, and let notebooks write to these folders.
+
+    This is for a command without results, so it leaves an unrelated `runs/` alone.
+    """
+    become_root()
     host = Host(load())
-    with host.locked(waiting):
+    with host.locked(announce_wait):
         start_host(host)
-        own_folders.lend(host, course_folders(), folders)
+        own_folders.lend(host, list_course_folders(), folders)
     return host
 
 
-def course_folders() -> list[Path]:
-    """The folders for results of an installed package; a lab host knows those of a checkout."""
+def list_course_folders() -> list[Path]:
+    """Return the folders in the working directory that an installed halab lends to notebooks.
+
+    A checkout gets none, because its lab host knows the checkout's folders already.
+    """
     # In the container, halab runs in /work, which needs no second `work`.
-    wanted = [one for one in WRITABLE if one.name != one.parent.name or one.exists()]
+    wanted = [folder for folder in WRITABLE if folder.name != folder.parent.name or folder.exists()]
     return [] if IN_CHECKOUT else wanted
 
 
@@ -205,7 +218,7 @@ def run_inside(host: Host, *argv: str, machine: bool = False) -> int:
     """
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     package_requests.serve(host)
-    command = _command_inside(host, *argv, machine=machine, apart=_SETSID)
+    command = _make_command_inside(host, *argv, machine=machine, new_session=_SETSID)
 
     def prepare_child() -> None:
         _join_limits(host)
@@ -231,22 +244,24 @@ def _join_limits(host: Host) -> None:
         cgroups.enter(host.settings.name)
 
 
-def _run_and_publish(host: Host, *options: str) -> int:
+def rerun_and_cache_snapshots(host: Host, *options: str) -> int:
     """Run this command again inside the lab host; then offer its snapshots to the cache."""
     code = run_inside(host, *sys.argv[1:], *options)
     if code != INTERRUPTED:
         # A cache that cannot be written changes no verdict.
-        with suppress(OSError, LabError), working("keeping the disks for later resets"):
+        with suppress(OSError, LabError), show_spinner("keeping the disks for later resets"):
             snapshot_cache.publish(host)
     return code
 
 
-def _command_inside(host: Host, *argv: str, machine: bool, apart: Sequence[str]) -> list[str]:
-    """The command line that runs `halab ARGV` inside the lab host.
+def _make_command_inside(
+    host: Host, *argv: str, machine: bool, new_session: Sequence[str]
+) -> list[str]:
+    """Return the command line that runs `halab ARGV` inside the lab host.
 
-    Notebooks can trace what runs on their side, and use its terminal: they could type commands on
-    it (ioctl_tty(2), TIOCSTI). So nothing there gets ours.
-    If a stream is redirected, the command `apart` starts it in a session without a terminal.
+    Notebooks can trace what runs on their side, and could type commands on its terminal
+    (ioctl_tty(2), TIOCSTI). So nothing there gets our terminal. It gets one of its own, or, if a
+    stream is redirected, the command `new_session` starts it without any.
     """
     inherited.set_limits()
     command = host.build_command_inside(*build_python_command("halab", *argv), as_root=machine)
@@ -254,7 +269,7 @@ def _command_inside(host: Host, *argv: str, machine: bool, apart: Sequence[str])
         return command
     if all(os.isatty(stream) for stream in range(3)):
         return [sys.executable, "-I", terminal.__file__, *command]
-    return [*apart, *command]
+    return [*new_session, *command]
 
 
 def forward_signals(nsenter: int) -> list[int]:
@@ -274,7 +289,7 @@ def forward_signals(nsenter: int) -> list[int]:
                 for child in psutil.Process(nsenter).children():
                     child.terminate()
 
-    for number in (signal.SIGINT, *_endings()):
+    for number in (signal.SIGINT, *_list_ending_signals()):
         signal.signal(number, forward)
     return received
 
@@ -291,23 +306,23 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
     settings = host.settings
     if settings.course:
         require_course(settings.course)
-    golden = Image(settings) if settings.capabilities.makes_nodes else None
+    image = Image(settings) if settings.capabilities.makes_nodes else None
     facts: dict[str, object] = {}
     if not host.process:
         inherited.require_limits()
         doctor.require(settings)
     _require_inotify(host)
     if host.process or host.nodes_outlive_it:  # It keeps the image that it was started with.
-        same_settings(host, settings)
+        require_same_settings(host, settings)
         if host.nodes_outlive_it:
             system_host.admit_again(settings, port=not host.process)
-    elif _resumes(host):  # A stopped lab keeps its image, too.
+    elif _can_resume(host):  # A stopped lab keeps its image, too.
         doctor.require_memory(settings)
-    elif golden:
-        facts = _prepare(host, golden)
+    elif image:
+        facts = _prepare_images(host, image)
     else:
-        facts = ssh_admission.admit(settings, printer(), agreed=agreed)
-    start(host, golden, get_calling_user(), facts)
+        facts = ssh_admission.admit(settings, make_printer(), agreed=agreed)
+    start(host, image, get_calling_user(), facts)
 
 
 def _require_inotify(host: Host) -> None:
@@ -318,16 +333,17 @@ def _require_inotify(host: Host) -> None:
         raise inotify.exhausted(f"lab {settings.name}")
 
 
-def _resumes(host: Host) -> bool:
-    """True for a stopped lab that fits the settings and the image. Raises UsageError, LabError.
+def _can_resume(host: Host) -> bool:
+    """Tell whether the lab is stopped, and fits the settings and the image.
 
-    One that does not fit gives way to a new lab, if nobody has worked in it.
+    A stopped lab that does not fit is removed if nobody has worked in it. Otherwise, this raises
+    UsageError or LabError.
     """
     if not saved_clusters.is_resumable(host.paths):
         return False
     try:
-        same_settings(host, host.settings)
-        _same_image(host)
+        require_same_settings(host, host.settings)
+        _require_same_image(host)
     except UsageError, LabError:
         if not saved_clusters.untouched_mark(host.paths).exists():
             raise
@@ -336,28 +352,24 @@ def _resumes(host: Host) -> bool:
     return True
 
 
-def _same_image(host: Host) -> None:
+def _require_same_image(host: Host) -> None:
     """Raise ImageError if the image of a stopped lab was built again, with other packages."""
-    record, golden = host.record, Image(host.settings)
-    if (
-        str(golden.folder) == record.image
-        and golden.built
-        and golden.contents != record.image_digest
-    ):
+    record, image = host.record, Image(host.settings)
+    if str(image.folder) == record.image and image.built and image.contents != record.image_digest:
         raise ImageError(
             f"the disks of lab {host.settings.name} need the image {record.image_digest}, "
-            f"but {golden.folder} has newer packages",
+            f"but {image.folder} has newer packages",
             fix="put the old image back; to give up the disks instead: halab down, then halab up",
         )
 
 
-def _prepare(host: Host, golden: Image) -> dict[str, object]:
+def _prepare_images(host: Host, image: Image) -> dict[str, object]:
     """Build what the nodes start from; return what the lab host records about it."""
     settings = host.settings
     doctor.require_memory(settings)
     facts = {} if settings.capabilities.private_host else system_host.admit(settings)
-    build(golden)
-    facts |= engine_for(host).prepare(golden, build)
+    build_image(image)
+    facts |= engine_for(host).prepare(image, build_image)
     doctor.require_memory(settings)  # An emulated machine needs more, and now we know which it is.
     if "accel" in facts:
         screen.print(
@@ -366,10 +378,10 @@ def _prepare(host: Host, golden: Image) -> dict[str, object]:
     return facts
 
 
-def end(host: Host) -> None:
+def remove_lab(host: Host) -> None:
     """End a lab and remove everything of it. Needs root; safe if there is no such lab."""
     ending.end(host)  # This also ends a command that runs in it and holds the lock.
-    with host.locked(waiting):
+    with host.locked(announce_wait):
         labs.migrate(host)
         if host.nodes_outlive_it:
             _remove_survivors(host)
@@ -389,24 +401,26 @@ def _remove_survivors(host: Host) -> None:
     lab = Lab(settings)
     system_host.admit_again(lab.settings, port=False)
     start(lab.host, None, get_calling_user(), {})
-    lab.down(printer())
+    lab.down(make_printer())
     ending.end(lab.host)
     with suppress(OSError):  # Other labs may use this folder.
         system_host.RUN.rmdir()
 
 
-def same_settings(host: Host, settings: Settings) -> None:
+def require_same_settings(host: Host, settings: Settings) -> None:
     """Raise UsageError if the lab was started with other settings; `timeout_scale` may differ."""
     recorded = host.record.settings
     for key, value in settings.model_dump(mode="json").items():
-        before = recorded.get(key)
-        if key == "course" and before != value:
+        recorded_value = recorded.get(key)
+        if key == "course" and recorded_value != value:
             if not host.process:  # it leaves no trace on the nodes
                 continue
-            message = f"lab {settings.name} runs with course={before}, but you ask for {value}"
+            message = (
+                f"lab {settings.name} runs with course={recorded_value}, but you ask for {value}"
+            )
             raise UsageError(message, fix="`halab stop` keeps its nodes; then try again")
-        if key != "timeout_scale" and before != value:
-            started = f"lab {settings.name} was started with {key}={before}"
+        if key != "timeout_scale" and recorded_value != value:
+            started = f"lab {settings.name} was started with {key}={recorded_value}"
             raise UsageError(
                 f"{started}, but you ask for {key}={value}",
                 fix="use its settings, or another HALAB_NAME; "
@@ -414,7 +428,7 @@ def same_settings(host: Host, settings: Settings) -> None:
             )
 
 
-def build(image: Image | MachineImage) -> None:
+def build_image(image: Image | MachineImage) -> None:
     """Build an image unless it is built: one changing line on a terminal, plain lines in a log."""
     if image.built:
         return
@@ -435,34 +449,34 @@ def build(image: Image | MachineImage) -> None:
         image.build(lambda text: status.update(f"{building}: {text[:90]}"))
 
 
-def working(text: str) -> AbstractContextManager[object]:
+def show_spinner(text: str) -> AbstractContextManager[object]:
     """On a terminal, show a spinner with this text during a `with` block."""
     return screen.status(text) if screen.is_interactive else nullcontext()
 
 
-def waiting() -> None:
-    """Say why this command waits."""
+def announce_wait() -> None:
+    """Print that this command waits for another one to release the lab."""
     screen.print("another command changes this lab; waiting for it")
 
 
-def printer() -> Callable[[str], None]:
-    """A function that prints one line, without reading `[…]` as markup."""
+def make_printer() -> Callable[[str], None]:
+    """Return a function that prints one line, without reading `[…]` as markup."""
     return lambda text: screen.print(text, markup=False)
 
 
-def jupyterlab_open(lab: Lab) -> bool:
-    """True if somebody has JupyterLab open in this lab."""
+def is_jupyterlab_open(lab: Lab) -> bool:
+    """Tell whether somebody has JupyterLab open in this lab."""
     return any(map(proxy.answers, lab.settings.paths.desk.glob(f"*/{proxy.SOCKET}")))
 
 
 @contextmanager
-def only_run(lab: Lab, who: str = "`halab run`", *, nests: bool = False) -> Iterator[None]:
+def hold_lab(lab: Lab, command: str = "`halab run`", *, reentrant: bool = False) -> Iterator[None]:
     """Hold the lab, and mark it as busy. Raises UsageError if another command holds it."""
-    with lab_lock.lock_lab(lab, who, reentrant=nests), mark_busy(lab.settings.paths):
+    with lab_lock.lock_lab(lab, command, reentrant=reentrant), mark_busy(lab.settings.paths):
         yield
 
 
-def _refuse_run(paths: LabPaths) -> None:
+def refuse_if_lab_is_held(paths: LabPaths) -> None:
     """Raise UsageError while a command holds the lab, even a run that is busy elsewhere."""
     if saved_clusters.is_run_in_progress(paths):
         raise lab_lock.refusal(lab_lock.holder(paths) or "`halab run`")

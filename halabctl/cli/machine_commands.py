@@ -26,7 +26,7 @@ from halab.core.timeouts import seconds
 from halab.course import chapters
 from halab.host.lab_host import Host, readable_umask
 from halab.lab.lab import get_current_lab
-from halabctl.cli.lab_host_entry import as_root, build, end, printer, screen
+from halabctl.cli.lab_host_entry import become_root, build_image, make_printer, remove_lab, screen
 from halabctl.machine import programs, uninstalling
 from halabctl.machine.doctor import examine, require_for_image
 from halabctl.migrations import kernel
@@ -36,9 +36,9 @@ from halabctl.root_side.images.root_file_system import Image
 from halabctl.root_side.package_server import OWN
 
 #: Installs the named Debian packages. `install/setup` calls it too, before there is a Python.
-INSTALL = programs.TABLE.with_name("install-packages.sh")
+INSTALL_SCRIPT = programs.TABLE.with_name("install-packages.sh")
 #: In a checkout: downloads everything that `install/setup` installs.
-DOWNLOAD = ROOT / "install" / "download"
+DOWNLOAD_SCRIPT = ROOT / "install" / "download"
 #: The type of an option that names a file.
 FILE = click.Path(path_type=Path, dir_okay=False)
 
@@ -53,15 +53,15 @@ def setup() -> int:
     Example: HALAB_ENGINE=vm halab setup
     """
     kernel.migrate()  # this command ends every update
-    names = _packages(*programs.groups(load()))
-    code = subprocess.run(["sh", str(INSTALL), *names], check=False).returncode
+    names = _list_packages(*programs.groups(load()))
+    code = subprocess.run(["sh", str(INSTALL_SCRIPT), *names], check=False).returncode
     if code == 0:
         screen.print("setup: every Debian package that a lab needs is installed")
     return code
 
 
-def _packages(*groups: str) -> list[str]:
-    """The Debian packages that these groups of the table need."""
+def _list_packages(*groups: str) -> list[str]:
+    """Return the Debian packages that these groups in `programs.txt` need."""
     return [package.name for package in programs.packages() if package.needed_by in groups]
 
 
@@ -153,62 +153,71 @@ def image(
     names = [chapters.resolve_name(chapter)] if chapter and chapter != "all" else []
     if target or chapter == "all":
         names = [
-            one for one in chapters.names() if not chapters.describe_lacking_settings(one, load())
+            candidate
+            for candidate in chapters.names()
+            if not chapters.describe_lacking_settings(candidate, load())
         ]
-    as_root()
+    become_root()
     screen.stderr = as_json
     engine = engine_for(Host(golden.settings))
     with readable_umask():
         if source:
-            archive.load(golden, source, printer())
+            archive.load(golden, source, make_printer())
         if not golden.built:
             require_for_image(golden.settings)
-            build(golden)
-        engine.prepare(golden, build)
+            build_image(golden)
+        engine.prepare(golden, build_image)
         for name in names:
-            record = chapters.all_manifests()[name]
-            chapter_packages.fetch(golden.folder, golden.settings, record, printer())
+            manifest = chapters.all_manifests()[name]
+            chapter_packages.fetch(golden.folder, golden.settings, manifest, make_printer())
         if packages:
-            chapter_packages.fetch_own(golden.folder, golden.settings, packages, printer())
+            chapter_packages.fetch_own(golden.folder, golden.settings, packages, make_printer())
         if target:
             _export(golden, target.absolute())
     if packages:
-        _offer_own_packages(golden.settings)
-    about = {"folder": str(golden.folder), **golden.about}
+        _add_apt_source(golden.settings)
+    description = {"folder": str(golden.folder), **golden.about}
     if as_json:
-        click.echo(json.dumps(about))
+        click.echo(json.dumps(description))
     else:
-        count = len(about["packages"])
+        count = len(description["packages"])
         click.echo(f"{golden} in {golden.folder}, {count} packages to install from")
     return 0
 
 
-def _offer_own_packages(settings: Settings) -> None:
-    """Tell apt on each node. New nodes do not know these packages, so our clusters never do."""
+def _add_apt_source(settings: Settings) -> None:
+    """Make the user's extra packages available to apt on each node. Raises LabError.
+
+    New nodes do not get this source, so it never ends up in halab's own clusters.
+    """
     source = f"deb [trusted=yes] http://{settings.host_address}/{OWN} ./"
     command = f"echo '{source}' > /etc/apt/sources.list.d/{OWN}.list && apt-get -qq update"
     for node in settings.identities:
-        done = run_here(
+        result = run_here(
             *build_python_command("halab", "ssh", node.name, command), timeout=seconds(120)
         )
-        if not done.ok:
+        if not result.ok:
             message = f"the packages are downloaded, but {node.name} could not learn of them"
             fix = "start the lab and all its nodes, then repeat this command"
             raise LabError(message, fix=fix)
 
 
-def _export(golden: Image, target: Path) -> None:
+def _export(image_to_export: Image, target: Path) -> None:
     """Write an image to a file of the user who called halab. Raises ImageError."""
-    with tempfile.TemporaryDirectory(prefix=".export-", dir=golden.settings.cache) as folder:
+    with tempfile.TemporaryDirectory(
+        prefix=".export-", dir=image_to_export.settings.cache
+    ) as folder:
         downloads = Path(folder) / archive.MACHINE if IN_CHECKOUT else None
         if downloads:
             screen.print("downloading what `make setup` installs")
-            names = _packages("setup", *programs.groups(golden.settings))
-            done = subprocess.run(["sh", str(DOWNLOAD), str(downloads), *names], check=False)
-            if done.returncode:
+            names = _list_packages("setup", *programs.groups(image_to_export.settings))
+            result = subprocess.run(
+                ["sh", str(DOWNLOAD_SCRIPT), str(downloads), *names], check=False
+            )
+            if result.returncode:
                 raise ImageError("could not download the packages", fix="repair the network")
         screen.print(f"writing {target}", markup=False)
-        archive.write(golden, target, downloads)
+        archive.write(image_to_export, target, downloads)
     user = get_calling_user()
     os.chown(target, user.pw_uid, user.pw_gid)
 
@@ -228,7 +237,7 @@ def uninstall(agreed: bool) -> int:
             "halab uninstall cannot run inside the lab host, which it ends",
             fix="run it in another terminal",
         )
-    as_root()
+    become_root()
     settings = load()
     labs = uninstalling.labs(settings)
     files = uninstalling.files(settings)
@@ -252,10 +261,10 @@ def uninstall(agreed: bool) -> int:
         screen.print("nothing was removed")
         return 0
     for host in labs:
-        end(host)
+        remove_lab(host)
         screen.print(f"lab {host.settings.name} has ended")
-    for left in uninstalling.remove(settings):
-        screen.print(f"{left} stays: it has files that halab did not make", markup=False)
+    for remaining in uninstalling.remove(settings):
+        screen.print(f"{remaining} stays: it has files that halab did not make", markup=False)
     screen.print("removed; `pip uninstall halab` removes the Python package")
     return 0
 

@@ -30,7 +30,7 @@ from halabctl.cli import (
     machine_commands,
     tour_command,
 )
-from halabctl.cli.lab_host_entry import INTERRUPTED, end_at_once, handle_signals, screen
+from halabctl.cli.lab_host_entry import INTERRUPTED, handle_signals, restore_default_signals, screen
 from halabctl.cli.refusals import explain_unknown_option, require_settings_file
 
 
@@ -60,14 +60,14 @@ class Commands(click.Group):
         except Exception:  # A bug in halab is never the student's fault.
             traceback.print_exc()
             code = LabError.exit_code
-        end_at_once()
+        restore_default_signals()
         _forget_interrupts()
         sys.exit(code)
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """The command that the first argument names. Raises UsageError with similar names."""
+        """Return the command that the first argument names. Raises UsageError if unknown."""
         name = args[0]
         known = self.list_commands(ctx)
         if name in ("resume", "start"):  # the most similar name, `reset`, would replace the cluster

@@ -17,9 +17,9 @@ from halabctl.root_side import lending, lent_folders
 
 #: Marks a folder that halab made. It is an extended attribute (xattr(7)) and no file, because
 #: `halab student` needs an empty folder.
-MADE = "user.halab.made"
+MADE_ATTRIBUTE = "user.halab.made"
 #: Files that together show a folder of ours without that attribute: an edition, or results.
-TRACES = (
+TELLTALE_FILES = (
     ("map.md", "glossary.md", "[0-9][0-9]-*.ipynb"),
     ("latest/report.json", "latest/[0-9][0-9]-*.ipynb"),
     ("latest/report.json", "latest/index.html"),
@@ -29,44 +29,44 @@ TRACES = (
 
 
 def lend(host: Host, usual: Sequence[Path], named: Sequence[Path]) -> None:
-    """Lend the named folders, and those of the usual ones that halab made or makes now."""
+    """Let notebooks write to the `named` folders, and to those `usual` ones that are halab's."""
     if not host.record.has_two_sides:
         return
-    new = [folder for folder in usual if not os.path.lexists(folder)]
-    ours = []
+    new_folders = [folder for folder in usual if not os.path.lexists(folder)]
+    halabs_folders = []
     for folder in usual:
-        if folder in new or made_by_halab(folder):
-            ours.append(folder)
+        if folder in new_folders or is_made_by_halab(folder):
+            halabs_folders.append(folder)
         elif not any(folder.is_relative_to(other) for other in named):
             print(
                 f"halab did not make {folder}, so it does not open it to notebooks; "
                 f"to allow that: halab up --empty --work {shlex.quote(str(folder))}",
                 file=sys.stderr,
             )
-    lending.share(host, *ours, *named)
-    for folder in new:
+    lending.share(host, *halabs_folders, *named)
+    for folder in new_folders:
         with suppress(OSError):  # not every file system has such attributes
-            os.setxattr(folder, MADE, b"", follow_symlinks=False)
+            os.setxattr(folder, MADE_ATTRIBUTE, b"", follow_symlinks=False)
 
 
 def refuse_foreign(folder: Path, fix: str) -> None:
-    """Raise UsageError before a command opens a folder with other files, which nobody has named."""
-    if IN_CHECKOUT or not folder.is_dir() or folder.is_mount() or made_by_halab(folder):
+    """Raise UsageError if this folder has files of somebody else, and the user has not lent it."""
+    if IN_CHECKOUT or not folder.is_dir() or folder.is_mount() or is_made_by_halab(folder):
         return
     if any(folder.iterdir()) and folder not in lent_folders.recorded():
         message = f"{folder} has files that halab did not make, and notebooks could change them"
         raise UsageError(message, fix=f"run halab in another folder, or {fix}")
 
 
-def made_by_halab(folder: Path) -> bool:
-    """Whether an existing folder is halab's own."""
+def is_made_by_halab(folder: Path) -> bool:
+    """Tell whether halab has made this existing folder."""
     with suppress(OSError):
-        if MADE in os.listxattr(folder):
+        if MADE_ATTRIBUTE in os.listxattr(folder):
             return True
     with suppress(OSError):
         if folder.is_mount() and not any(folder.iterdir()):  # as `halab grade` prepares them
             return True
-    return any(_has_all(folder, patterns) for patterns in TRACES)
+    return any(_has_all(folder, patterns) for patterns in TELLTALE_FILES)
 
 
 def _has_all(folder: Path, patterns: Sequence[str]) -> bool:

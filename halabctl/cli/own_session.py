@@ -1,11 +1,14 @@
 """`python own_session.py PROGRAM…` runs a program without our terminal, and ends it when we end.
 
+halab enters a lab host through this program, so that notebooks never get the user's keyboard: a
+notebook could keep its descriptor, and later read a password.
+
 In a session of its own, a program gets no Ctrl-C. Nor can nsenter ask the kernel for a signal at
-its parent's death: the request is lost when it enters the user namespace of the notebooks
-(PR_SET_PDEATHSIG in prctl(2)). So one process stays with the terminal, and a second one waits for
-its death. Nor does the program get a descriptor from which it could read our keyboard: a notebook
-could keep that, and later read a password. This file imports nothing of halab, so that it starts
-quickly.
+its parent's death, because that request is lost when it enters the user namespace of the notebooks
+(PR_SET_PDEATHSIG in prctl(2)). So two of our processes stay behind: one with the terminal, and a
+second one that waits for the death of the first. Both forward signals.
+
+This file imports nothing of halab, so that it starts quickly.
 """
 
 import ctypes
@@ -25,14 +28,14 @@ LOCAL_MODES = 3
 
 
 def hide_keyboard() -> None:
-    """Open each stream that is a terminal anew, for writing only. Such a stdin becomes empty."""
+    """Reopen stdout and stderr for writing only, and stdin as /dev/null, if they are terminals."""
     for stream in filter(os.isatty, range(3)):
         if stream == 0:
-            new = os.open(os.devnull, os.O_RDONLY)
+            descriptor = os.open(os.devnull, os.O_RDONLY)
         else:
-            new = os.open(f"/proc/self/fd/{stream}", os.O_WRONLY | os.O_NOCTTY)
-        os.dup2(new, stream)
-        os.close(new)
+            descriptor = os.open(f"/proc/self/fd/{stream}", os.O_WRONLY | os.O_NOCTTY)
+        os.dup2(descriptor, stream)
+        os.close(descriptor)
 
 
 def pass_lines(terminal: int) -> None:
@@ -48,8 +51,11 @@ def pass_lines(terminal: int) -> None:
             return
 
 
-def stay_behind(meanwhile: Callable[[], None] | None = None) -> None:
-    """Fork, and return in the child. The parent passes signals on, and ends as the child does."""
+def fork_and_supervise(meanwhile: Callable[[], None] | None = None) -> None:
+    """Fork, and return in the child. The parent forwards signals, and ends as the child does.
+
+    The parent also runs `meanwhile` in a thread.
+    """
     child = os.fork()
     if child == 0:
         return
@@ -78,18 +84,18 @@ def stay_behind(meanwhile: Callable[[], None] | None = None) -> None:
 
 
 def leave_terminal() -> None:
-    """Go on in a child that has only the lines which we pass on."""
+    """Go on in a child that cannot read our terminal, and gets the typed lines through a pty."""
     if not os.isatty(0):
-        stay_behind()
+        fork_and_supervise()
         hide_keyboard()
         return
-    ours, theirs = os.openpty()
-    modes = termios.tcgetattr(theirs)
+    master, slave = os.openpty()
+    modes = termios.tcgetattr(slave)
     modes[LOCAL_MODES] &= ~termios.ECHO  # our terminal echoes already
-    termios.tcsetattr(theirs, termios.TCSANOW, modes)
-    stay_behind(lambda: pass_lines(ours))
+    termios.tcsetattr(slave, termios.TCSANOW, modes)
+    fork_and_supervise(lambda: pass_lines(master))
     hide_keyboard()
-    os.dup2(theirs, 0)
+    os.dup2(slave, 0)
 
 
 if __name__ == "__main__":
@@ -98,5 +104,5 @@ if __name__ == "__main__":
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     os.setsid()
     ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
-    stay_behind()
+    fork_and_supervise()
     os.execvp(sys.argv[1], sys.argv[1:])

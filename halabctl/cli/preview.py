@@ -10,12 +10,12 @@ lazy from halabctl.classroom.hand_ins.matching import StudentPlan
 def show(planned: list[StudentPlan], *, as_json: bool) -> None:
     """Print who is who, which file counts for each chapter, and what halab did not understand."""
     if as_json:
-        for row in planned:
-            click.echo(json.dumps(row.entry.model_dump() | {"to_grade": row.to_grade}))
+        for plan in planned:
+            click.echo(json.dumps(plan.entry.model_dump() | {"to_grade": plan.to_grade}))
         return
-    for row in planned:
-        click.echo("\n  ".join(map(printable, _describe_student(row))))
-    present = [row.entry for row in planned if row.hand_in]
+    for plan in planned:
+        click.echo("\n  ".join(map(mask_control_characters, _describe_student(plan))))
+    present = [plan.entry for plan in planned if plan.hand_in]
     noted = [entry for entry in present if entry.notes or entry.problems]
     absent = len(planned) - len(present)
     click.echo(f"hand-ins: {len(present)}, {len(noted)} with notes; handed in nothing: {absent}")
@@ -33,6 +33,6 @@ def _describe_student(plan: StudentPlan) -> list[str]:
     return lines + [f"note: {note}" for note in entry.notes + entry.problems]
 
 
-def printable(text: str) -> str:
-    """A file's name must not move the terminal's cursor."""
-    return "".join(letter if letter.isprintable() else "?" for letter in text)
+def mask_control_characters(text: str) -> str:
+    """Replace control characters by `?`, so that a file's name cannot control the terminal."""
+    return "".join(character if character.isprintable() else "?" for character in text)

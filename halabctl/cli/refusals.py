@@ -9,9 +9,9 @@ from halab.core.settings import CONFIG_VARIABLE
 from halab.host.lab_host import INSIDE_VARIABLE
 
 #: A JupyterHub always names this file of settings, but need not have it.
-_OF_A_HUB = "/etc/halab.toml"
+_HUB_SETTINGS_FILE = "/etc/halab.toml"
 #: The key in click's `Context.meta` for the error of a `LateRefusingCommand`.
-_REFUSAL = "halab.refusal"
+_REFUSAL_KEY = "halab.refusal"
 
 
 class LateRefusingCommand(click.Command):
@@ -25,10 +25,10 @@ class LateRefusingCommand(click.Command):
         try:
             return super().parse_args(ctx, list(args))
         except click.NoSuchOption as error:
-            ctx.meta[_REFUSAL] = explain_unknown_option(error)
+            ctx.meta[_REFUSAL_KEY] = explain_unknown_option(error)
         except click.UsageError as error:
             fix = f"see `halab {ctx.info_name} --help`"
-            ctx.meta[_REFUSAL] = UsageError(error.format_message(), fix=fix)
+            ctx.meta[_REFUSAL_KEY] = UsageError(error.format_message(), fix=fix)
         lenient = click.Context(
             self, ctx.parent, ctx.info_name, resilient_parsing=True, ignore_unknown_options=True
         )
@@ -39,21 +39,21 @@ class LateRefusingCommand(click.Command):
 
 def refuse_wrong_use() -> None:
     """Raise UsageError if the running `LateRefusingCommand` got wrong options or settings."""
-    if refusal := click.get_current_context().meta.get(_REFUSAL):
+    if refusal := click.get_current_context().meta.get(_REFUSAL_KEY):
         raise refusal
     require_settings_file()
 
 
 def require_settings_file() -> None:
-    """Raise UsageError if HALAB_CONFIG names no file. A lab host may hide it, and needs none."""
-    named = os.environ.get(CONFIG_VARIABLE)
+    """Raise UsageError if HALAB_CONFIG names no file, except in a lab host, which may hide it."""
+    path = os.environ.get(CONFIG_VARIABLE)
     if (
-        named
-        and named != _OF_A_HUB
+        path
+        and path != _HUB_SETTINGS_FILE
         and INSIDE_VARIABLE not in os.environ
-        and not os.path.isfile(named)
+        and not os.path.isfile(path)
     ):
-        message = f"{CONFIG_VARIABLE} names {named}, which is not a file"
+        message = f"{CONFIG_VARIABLE} names {path}, which is not a file"
         raise UsageError(message, fix=f"correct the path, or unset {CONFIG_VARIABLE}")
 
 

@@ -1,4 +1,4 @@
-"""Have a written hand-in replayed, and compare its points with those of the first page."""
+"""Replay a hand-in for `halab submit`, and compare its points with those of the first page."""
 
 import base64
 import os
@@ -19,25 +19,28 @@ from halab.host.broker import Client, read_answer
 from halab.lab.lab import get_current_lab
 from halabctl.classroom.graders.failed_cells import NOTEBOOK_OUT_OF_TIME
 from halabctl.classroom.job import Outcome
-from halabctl.cli.preview import printable
+from halabctl.cli.preview import mask_control_characters
 from halabctl.editions import maximum_points
 from halabctl.jupyter import last_replay
 from halabctl.jupyter.first_page import Overview
 from halabctl.root_side import replays
 
-_FEWER = (
+_FEWER_POINTS = (
     "the replay loses points in {}. Your teacher gets only your cells, not what you typed in a "
     "terminal, so put the whole answer into its cell. Then save, and hand in again."
 )
-_ENDLESS = (
+_ENDLESS_CELL = (
     "the replay passes every check, but a cell never ends, and your teacher will see that. "
     "Let it end by itself, as `ping -c 1` does. Then save, and hand in again."
 )
-_MORE = "only the replay passes {}. Run the chapter's last cell to update your first page."
+_MORE_POINTS = "only the replay passes {}. Run the chapter's last cell to update your first page."
 
 
 def replay(hand_in: bytes, folder: Path, packed: list[str]) -> None:
-    """Show what a teacher would give for the chapters `packed` from `folder`, or why we cannot."""
+    """Replay a zip file, and show the points that a teacher would give, or why that failed.
+
+    `packed` names the chapters in the file, and `folder` has the student's notebooks.
+    """
     click.echo("testing it as your teacher will, which takes minutes; an interrupt keeps the file")
     try:
         shown = {
@@ -46,27 +49,27 @@ def replay(hand_in: bytes, folder: Path, packed: list[str]) -> None:
         }
         with (
             progress_events.listening(lambda step: click.echo(f"{step.text} …")),
-            _connected() as link,
+            _connect_to_service() as link,
             link.makefile("rb") as answers,
         ):
             with suppress(ConnectionError):  # refused while we still send: the answer says why
                 link.sendall(base64.b64encode(hand_in) + b"\n")
             outcome = Outcome.model_validate(read_answer(answers, "replay"))
         last_replay.record(folder, outcome.chapters, packed)
-        _say(*compared(outcome, shown, packed))
+        _print_lines(*compare_with_first_page(outcome, shown, packed))
     except KeyboardInterrupt:
-        _say("your hand-in is written, but untested: you stopped the replay")
+        _print_lines("your hand-in is written, but untested: you stopped the replay")
     except (HalabError, OSError) as error:
-        _say(f"your hand-in is written, but untested: {error}")
+        _print_lines(f"your hand-in is written, but untested: {error}")
 
 
-def _say(*texts: str) -> None:
-    click.echo("\n".join(map(printable, "\n".join(texts).splitlines())))
+def _print_lines(*texts: str) -> None:
+    click.echo("\n".join(map(mask_control_characters, "\n".join(texts).splitlines())))
 
 
 @contextmanager
-def _connected() -> Iterator[socket.socket]:
-    """A connection to `halabctl.cli.replay_service`. Raises MachineLacks, and as `talk` does."""
+def _connect_to_service() -> Iterator[socket.socket]:
+    """Yield a connection to `halabctl.cli.replay_service`. Raises MachineLacks or LabError."""
     host = get_current_lab().host
     if host.inside:
         with Client(host.paths.broker).talk("replay") as link:
@@ -76,48 +79,55 @@ def _connected() -> Iterator[socket.socket]:
     if sudo and subprocess.run(["env", *sudo, "true"], capture_output=True, check=False).returncode:
         fix = "run the notebook hand-in, or add --check"
         raise MachineLacks("a second lab needs root, which you lack without a password", fix=fix)
-    ours, theirs = socket.socketpair()
+    our_end, service_end = socket.socketpair()
     # The service stops when our end closes. Its own process group keeps Ctrl-C from interrupting
     # it a second time.
     command = [*sudo, *replays.command(host.settings)]
-    with open(theirs.detach(), "rb") as streams:
+    with open(service_end.detach(), "rb") as streams:
         process = subprocess.Popen(command, stdin=streams, stdout=streams, process_group=0)
     try:
-        yield ours
+        yield our_end
     finally:
-        ours.close()
+        our_end.close()
         process.wait()
 
 
-def compared(outcome: Outcome, shown: dict[str, Chapter | None], packed: list[str]) -> list[str]:
-    """A table of the replay's points beside those `shown` on the first page, and what differs."""
+def compare_with_first_page(
+    outcome: Outcome, shown: dict[str, Chapter | None], packed: list[str]
+) -> list[str]:
+    """Return the lines of a table of both results, followed by remarks on their differences.
+
+    `shown` maps each chapter to its grade on the first page.
+    """
     width = max(map(len, packed)) + 2
     graded = {chapter.name: chapter for chapter in outcome.chapters}
     table = [f"\n{'chapter':<{width}}{'first page':<14}replay"]
     remarks = []
     has_endless_cell = False
     for name in packed:
-        own, part = shown.get(name), outcome.parts.get(name)
-        new = graded.get(name, Chapter(name=name))
+        shown_grade, part = shown.get(name), outcome.parts.get(name)
+        replayed_grade = graded.get(name, Chapter(name=name))
         is_tested = part and not part.error
-        maximum = new.max_points or maximum_points.compute_for_chapter(name)
-        shown_score = f"{own.points:g} of {maximum:g}" if own else "–"
-        replayed_score = f"{new.points:g} of {maximum:g}" if is_tested else "untested"
+        maximum = replayed_grade.max_points or maximum_points.compute_for_chapter(name)
+        shown_score = f"{shown_grade.points:g} of {maximum:g}" if shown_grade else "–"
+        replayed_score = f"{replayed_grade.points:g} of {maximum:g}" if is_tested else "untested"
         table.append(f"{name:<{width}}{shown_score:<14}{replayed_score}")
         is_endless = bool(part and any(cell.timed_out for cell in part.failed_cells))
         is_endless |= f"{name}: {NOTEBOOK_OUT_OF_TIME}" in outcome.notes
         has_endless_cell |= is_endless
-        if is_tested and (is_endless or new.exit_code or (own and own.exit_code)):
-            remarks += _differences(own or Chapter(name=name), new)
-            remarks += _explain_credit(new)
+        if is_tested and (
+            is_endless or replayed_grade.exit_code or (shown_grade and shown_grade.exit_code)
+        ):
+            remarks += _describe_differences(shown_grade or Chapter(name=name), replayed_grade)
+            remarks += _explain_credit(replayed_grade)
             remarks += [note for note in outcome.notes if note.startswith(name)]
-            remarks += failed_cells(outcome, name)
+            remarks += describe_failed_cells(outcome, name)
     if any(line.endswith("untested") for line in table):
-        why = outcome.error or "; ".join(outcome.notes)
-        return [*table, *remarks, f"your hand-in is written, but untested: {why}"]
+        reason = outcome.error or "; ".join(outcome.notes)
+        return [*table, *remarks, f"your hand-in is written, but untested: {reason}"]
     if all(name in graded and not graded[name].exit_code for name in packed):
         complete = "your hand-in is complete: the replay passes every check"
-        return [*table, *remarks, _ENDLESS if has_endless_cell else complete]
+        return [*table, *remarks, _ENDLESS_CELL if has_endless_cell else complete]
     return table + (remarks or ["the replay loses the same points as your first page"])
 
 
@@ -130,7 +140,7 @@ def _explain_credit(chapter: Chapter) -> list[str]:
     return [f"{chapter.name}: {named}; {chapter.credit:g} points are credit for your other answers"]
 
 
-def _differences(shown: Chapter, replayed: Chapter) -> list[str]:
+def _describe_differences(shown: Chapter, replayed: Chapter) -> list[str]:
     """Name the exercises whose checks the student's lab and the replay judge differently."""
     shown_checks = {check.id: check for check in shown.checks}
     better, worse = [], []  # in the replay
@@ -140,21 +150,21 @@ def _differences(shown: Chapter, replayed: Chapter) -> list[str]:
             better.append(old)
         elif not check.is_good and (not old or old.is_good or old.points > check.points):
             worse.append(check)
-    chapter, better, worse = replayed.name, _causes(better), _causes(worse)
+    chapter, better, worse = replayed.name, _select_causes(better), _select_causes(worse)
     lines = []
     if better:
-        lines.append(f"{chapter}: {_MORE.format(_named(chapter, better))}")
+        lines.append(f"{chapter}: {_MORE_POINTS.format(_name_exercises(chapter, better))}")
     if worse:
-        lines.append(f"{chapter}: {_FEWER.format(_named(chapter, worse))}")
+        lines.append(f"{chapter}: {_FEWER_POINTS.format(_name_exercises(chapter, worse))}")
     return lines + [f"  ✘ {check.title}\n{indent(check.message, '      ')}" for check in worse]
 
 
-def _causes(checks: list[Check]) -> list[Check]:
-    """A failure explains the skipped checks."""
+def _select_causes(checks: list[Check]) -> list[Check]:
+    """Return the failed checks, which explain the skipped ones; all checks if none has failed."""
     return [check for check in checks if check.verdict == "failed"] or checks
 
 
-def _named(chapter: str, checks: list[Check]) -> str:
+def _name_exercises(chapter: str, checks: list[Check]) -> str:
     """Name the exercises that these checks belong to, or a check itself if it has none."""
     names = []
     for check in checks:
@@ -171,7 +181,7 @@ def _named(chapter: str, checks: list[Check]) -> str:
     return ", ".join(dict.fromkeys(names))
 
 
-def failed_cells(outcome: Outcome, chapter: str) -> list[str]:
+def describe_failed_cells(outcome: Outcome, chapter: str) -> list[str]:
     """Return a text for each cell of the chapter that ended with an error."""
     texts = []
     for cell in outcome.parts[chapter].failed_cells:

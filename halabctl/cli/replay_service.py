@@ -32,13 +32,13 @@ from halabctl.machine import doctor
 from halabctl.root_side import replays
 
 #: The largest hand-in, in bytes. One with all our chapters has less than a tenth of that.
-LARGEST = 9_000_000
+MAX_HAND_IN_BYTES = 9_000_000
 #: The length of its line: base64 takes four characters for three bytes, and a newline follows.
-_LINE = LARGEST // 3 * 4 + 1
+_MAX_LINE_BYTES = MAX_HAND_IN_BYTES // 3 * 4 + 1
 
 
-class _Steps:
-    """Tells the student what the lab does."""
+class _StudentProgress:
+    """Reports a grading's progress to the student, in place of the teacher's display."""
 
     def expect(self, students: int, chapters: int) -> None:
         report_step(
@@ -52,76 +52,89 @@ class _Steps:
 
 
 def replay(line: bytes, folder: Path) -> Outcome:
-    """Grade in the empty `folder` what the last replay has not. Raises UsageError, LabError."""
-    if len(line) >= _LINE and not line.endswith(b"\n"):
-        raise UsageError(f"a replay takes at most {LARGEST // 10**6} MB", fix="use --check")
+    """Grade the hand-in in this line of base64, using the empty `folder` for the results.
+
+    Chapters that have not changed since the lab's last replay keep their grade. Raises UsageError
+    or LabError.
+    """
+    if len(line) >= _MAX_LINE_BYTES and not line.endswith(b"\n"):
+        raise UsageError(
+            f"a replay takes at most {MAX_HAND_IN_BYTES // 10**6} MB", fix="use --check"
+        )
     path = folder / "hand-in.zip"
     path.write_bytes(base64.b64decode(line))
-    settings, kept = load(), Results(folder)
+    settings, results = load(), Results(folder)
     request = Request((path,), folder, listed=",".join(chapters.names()), labs=1, again=True)
     request.refuse_wrong_use()
-    earlier = settings.cache / replays.FOLDER
-    earlier.mkdir(mode=0o700, parents=True, exist_ok=True)
+    cache_folder = settings.cache / replays.FOLDER
+    cache_folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     with lock_or_wait(
-        earlier / ".lock", lambda: report_step("waiting for another replay on this machine")
+        cache_folder / ".lock", lambda: report_step("waiting for another replay on this machine")
     ):
         grading = Grading(request, _TERMINAL)
         if len(grading.planned) != 1:
             raise UsageError("a replay takes one student's hand-in", fix="use halab submit")
-        grading.save_downloads(kept)
+        grading.save_downloads(results)
         student = grading.planned[0].entry.student
-        last = earlier / f"{settings.name}.json"
+        last_outcome_file = cache_folder / f"{settings.name}.json"
         # Only the grades carry over, because an earlier attempt could count in place of this one.
         with suppress(OSError, ValueError):
-            old = Outcome.model_validate_json(last.read_bytes())
-            gone = list(old.parts.keys() - grading.record.find_counting_attempts(student).keys())
-            gone = planning.add_dependent_chapters(gone, old.parts)
-            kept.append(
-                term_results.drop_chapters(old, gone).model_copy(update={"student": student})
+            last_outcome = Outcome.model_validate_json(last_outcome_file.read_bytes())
+            dropped = list(
+                last_outcome.parts.keys() - grading.record.find_counting_attempts(student).keys()
             )
-            grading.outcomes = kept.outcomes
-        if jobs := grading.plan_jobs(kept):
+            dropped = planning.add_dependent_chapters(dropped, last_outcome.parts)
+            results.append(
+                term_results.drop_chapters(last_outcome, dropped).model_copy(
+                    update={"student": student}
+                )
+            )
+            grading.outcomes = results.outcomes
+        if jobs := grading.plan_jobs(results):
             doctor.require(settings)
             doctor.require_memory(settings)
-        grading.run(jobs, kept)
-        outcome = kept.outcomes.get(student) or Outcome(student=student, digest="")
-        write_text(last, outcome.model_dump_json(by_alias=True))
+        grading.run(jobs, results)
+        outcome = results.outcomes.get(student) or Outcome(student=student, digest="")
+        write_text(last_outcome_file, outcome.model_dump_json(by_alias=True))
     return outcome
 
 
-def _silent(*_: object) -> None:
-    """`halab submit` has told the student what grading would tell a teacher."""
+def _ignore(*_: object) -> None:
+    """Do nothing: `halab submit` has told the student what a grading would tell a teacher."""
 
 
 _TERMINAL = Terminal(
-    say=_silent,
-    warn=_silent,
-    preview=_silent,
-    progress=lambda: nullcontext(_Steps()),
-    as_root=_silent,
+    say=_ignore,
+    warn=_ignore,
+    preview=_ignore,
+    progress=lambda: nullcontext(_StudentProgress()),
+    as_root=_ignore,
     as_owner=nullcontext,
     require=doctor.require,
 )
 
 
-def _outcome(line: bytes) -> dict:
-    """Replay with our settings alone. An installed halab makes `runs/` in the working directory."""
+def _replay_in_temporary_folder(line: bytes) -> dict:
+    """Replay with only the settings from our command line, and return the outcome as JSON data.
+
+    This changes into a temporary folder, because an installed halab makes `runs/` where it is.
+    """
     prefix = f"halab-grade-{os.getpid()}-"  # after a kill, the next grading removes such a folder
-    with tempfile.TemporaryDirectory(prefix=prefix) as name, chdir(name):
-        for variable in [one for one in os.environ if one.startswith(PREFIX)]:
+    with tempfile.TemporaryDirectory(prefix=prefix) as folder, chdir(folder):
+        for variable in [key for key in os.environ if key.startswith(PREFIX)]:
             del os.environ[variable]
         for setting, value in json.loads(sys.argv[1]).items():
             os.environ[PREFIX + setting.upper()] = str(value)
-        os.environ[CONFIG_VARIABLE] = f"{name}/halab.toml"
+        os.environ[CONFIG_VARIABLE] = f"{folder}/halab.toml"
         Path("halab.toml").touch()
-        return replay(line, Path(name)).model_dump(mode="json", by_alias=True)
+        return replay(line, Path(folder)).model_dump(mode="json", by_alias=True)
 
 
 def main() -> None:
     """Answer one request."""
     os.umask(0o022)
-    line = sys.stdin.buffer.readline(_LINE)
-    service.serve(lambda: service.make_answer(lambda: _outcome(line)))
+    line = sys.stdin.buffer.readline(_MAX_LINE_BYTES)
+    service.serve(lambda: service.make_answer(lambda: _replay_in_temporary_folder(line)))
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the client hangs up now
 
 

@@ -26,19 +26,19 @@ from halabctl.checker import export
 from halabctl.cli import run_progress, verdict_table
 from halabctl.cli.lab_host_entry import (
     INTERRUPTED,
-    _refuse_run,
-    _run_and_publish,
     as_owner,
-    as_root,
-    end,
-    only_run,
-    printer,
+    become_root,
+    hold_lab,
+    make_printer,
+    mark_as_used,
+    refuse_if_lab_is_held,
+    remove_lab,
+    rerun_and_cache_snapshots,
     screen,
-    started_host,
-    touch,
-    working,
+    show_spinner,
+    start_host_for_run,
 )
-from halabctl.cli.side_by_side import Cell, Part, SideBySide
+from halabctl.cli.side_by_side import CellProgress, Part, SideBySide
 from halabctl.migrations import taken_folders
 from halabctl.root_side import lent_folders
 from halabctl.root_side.broker import snapshot_cache
@@ -71,25 +71,28 @@ class Request:
 
 def execute(lab: Lab, request: Request) -> tuple[int, Path | None]:
     """Run the chapters. Returns the exit code and, on the machine, the new report's path."""
-    names = _possible(lab, request.asked)
+    names = _select_runnable(lab, request.asked)
     chapter_choice.require_nodes(names, lab.settings.nodes)
     notebooks = request.notebooks
     if notebooks and taken_folders.is_taken(notebooks):
-        as_root()
+        become_root()
         taken_folders.give_back(notebooks, get_calling_user().pw_uid, get_calling_user().pw_gid)
     chapter_choice.refuse_untrusted_working_directory()
     if notebooks:
         _require_notebooks(notebooks, names)
     if lab.host.inside:
-        return _inside(lab, request, names), None
+        return _run_in_lab_host(lab, request, names), None
     if request.part and request.part.beside:
-        return _in_own_lab(lab, request, request.part.beside), None
-    code = _outside(lab, request, names)
+        return _run_branch_in_new_lab(lab, request, request.part.beside), None
+    code = _run_from_machine(lab, request, names)
     return code, (request.folder or (RUNS / "latest").resolve()) / "report.json"
 
 
-def graded(lab: Lab, path: Path) -> Report:
-    """The report that the machine's side keeps, where notebooks can write only to a copy."""
+def load_trusted_report(lab: Lab, path: Path) -> Report:
+    """Return the run's report with the verdicts from the machine's side.
+
+    The file at `path` is only a copy, which notebooks could have changed.
+    """
     copy = Report.load(path)
     if not (copy.chapters and lab.host.record.has_two_sides):
         return copy
@@ -100,13 +103,15 @@ def graded(lab: Lab, path: Path) -> Report:
     return report
 
 
-def _possible(lab: Lab, asked: list[str]) -> list[str]:
-    """The chapters that run. Only a command on the machine can start a lab with other settings."""
-    settings, other = lab.settings, []
+def _select_runnable(lab: Lab, asked: list[str]) -> list[str]:
+    """Return the chapters that will run. Outside the lab host, those include other labs' ones."""
+    settings, for_other_labs = lab.settings, []
     if not lab.host.inside and settings.capabilities.private_host:
-        other = [name for name in asked if chapters.find_lacking_settings(name, settings)]
-    fitting = chapters.select_runnable([name for name in asked if name not in other], settings)
-    return sorted([*fitting, *other])
+        for_other_labs = [name for name in asked if chapters.find_lacking_settings(name, settings)]
+    fitting = chapters.select_runnable(
+        [name for name in asked if name not in for_other_labs], settings
+    )
+    return sorted([*fitting, *for_other_labs])
 
 
 def _require_notebooks(folder: Path, names: list[str]) -> None:
@@ -137,9 +142,9 @@ def refuse_own_copies(results: Path, names: list[str], notebooks: Path | None) -
 # -- on the machine --------------------------------------------------------------------------------
 
 
-def _outside(lab: Lab, request: Request, names: list[str]) -> int:
+def _run_from_machine(lab: Lab, request: Request, names: list[str]) -> int:
     """Run this command again inside the lab host, or its branches side by side."""
-    host, options = _started(request)
+    host, options = _start_host(request)
     labs = min(request.labs, other_labs.count_possible_labs(host.settings))
     if not host.settings.capabilities.private_host:  # two such labs would have the same addresses
         labs = 1
@@ -147,32 +152,35 @@ def _outside(lab: Lab, request: Request, names: list[str]) -> int:
     if request.asked[0] == chapters.names()[0] or schedule.needs_other_labs:
         clusters.ask_at_limit(lab)  # a branch has no terminal
     if not schedule.needs_other_labs:
-        return _run_and_publish(host, *options)
-    _refuse_run(host.paths)
-    _name_left_out(lab, request.asked, names)
+        return rerun_and_cache_snapshots(host, *options)
+    refuse_if_lab_is_held(host.paths)
+    _print_left_out(lab, request.asked, names)
     with lock_or_refuse(saved_clusters.branches_lock(host.paths), "a run"):
-        folder = lent_folders.resolved(request.folder or _new_folder())
+        folder = lent_folders.resolved(request.folder or _make_run_folder())
         run = SideBySide(host, schedule, folder, request.notebooks)
         return _execute_and_report(run, host, as_json=request.as_json)
 
 
-def _in_own_lab(lab: Lab, request: Request, beside: str) -> int:
-    """Run a branch in a new lab. If the run was killed, nobody else would remove that lab."""
-    code, run = INTERRUPTED, os.getppid()
+def _run_branch_in_new_lab(lab: Lab, request: Request, users_lab_name: str) -> int:
+    """Run a branch in a new lab, and remove that lab if the main run is killed or interrupted.
+
+    `users_lab_name` names the lab whose snapshots the new one may borrow.
+    """
+    code, main_run_pid = INTERRUPTED, os.getppid()
     try:
-        host, options = _started(request)
-        if before := chapter_choice.list_notebooks_up_to(request.asked[0])[:-1]:
-            users = Host(lab.settings.model_copy(update={"name": beside}))
-            snapshot_cache.borrow(host, users, snapshots.make_name(before))
-        code = _run_and_publish(host, *options)
+        host, options = _start_host(request)
+        if earlier_notebooks := chapter_choice.list_notebooks_up_to(request.asked[0])[:-1]:
+            users_host = Host(lab.settings.model_copy(update={"name": users_lab_name}))
+            snapshot_cache.borrow(host, users_host, snapshots.make_name(earlier_notebooks))
+        code = rerun_and_cache_snapshots(host, *options)
     finally:
         # If the run was killed, a broken pipe may end us before a signal does.
-        if code == INTERRUPTED or os.getppid() != run:
-            end(lab.host)
+        if code == INTERRUPTED or os.getppid() != main_run_pid:
+            remove_lab(lab.host)
     return code
 
 
-def _started(request: Request) -> tuple[Host, list[str]]:
+def _start_host(request: Request) -> tuple[Host, list[str]]:
     """Start the lab host with the folders of a run. Returns it, and the options that name them."""
     if request.results:
         _make_results_folder(request.results)
@@ -181,9 +189,9 @@ def _started(request: Request) -> tuple[Host, list[str]]:
         if folder:  # the lab host may not see our working directory
             lent.append(folder)
             options += [option, str(folder)]
-    host = started_host(*lent)
+    host = start_host_for_run(*lent)
     if request.notebooks:
-        touch(host)
+        mark_as_used(host)
     return host, options
 
 
@@ -197,7 +205,7 @@ def _make_results_folder(results: Path) -> None:
         raise UsageError(message, fix="name a folder that you can write to, and no link") from None
 
 
-def _new_folder() -> Path:
+def _make_run_folder() -> Path:
     """Make the folder of a run in `runs/`, as the latest. Raises UsageError."""
     try:
         with as_owner():
@@ -212,48 +220,54 @@ def _new_folder() -> Path:
 # -- in the lab host -------------------------------------------------------------------------------
 
 
-def _inside(lab: Lab, request: Request, names: list[str]) -> int:
+def _run_in_lab_host(lab: Lab, request: Request, names: list[str]) -> int:
     """Run the chapters `names` in turn, and print the verdicts."""
-    part, line = request.part, printer()
-    _name_left_out(lab, request.asked, names)
-    alone = lab_lock.lock_lab(lab, lab_lock.BRANCH, reentrant=False) if part else only_run(lab)
-    with alone, clusters.act_as_command(part.command if part else ""):
+    part, print_line = request.part, make_printer()
+    _print_left_out(lab, request.asked, names)
+    lab_lock_context = (
+        lab_lock.lock_lab(lab, lab_lock.BRANCH, reentrant=False) if part else hold_lab(lab)
+    )
+    with lab_lock_context, clusters.act_as_command(part.command if part else ""):
         first = request.asked[0]
-        anew = first == chapters.names()[0] and lab.settings.capabilities.makes_nodes
-        with working("preparing the lab"):
-            if anew:
-                clusters.make_room(lab, "halab run", line)
+        starts_from_scratch = first == chapters.names()[0] and lab.settings.capabilities.makes_nodes
+        with show_spinner("preparing the lab"):
+            if starts_from_scratch:
+                clusters.make_room(lab, "halab run", print_line)
                 if first not in names:  # No chapter makes the nodes.
-                    lab.up(line)
+                    lab.up(print_line)
             elif part and part.reset:
-                reset.reset_to(lab, first, line)
+                reset.reset_to(lab, first, print_line)
             else:
-                booting.resume(lab, line)
+                booting.resume(lab, print_line)
                 # A student's notebooks never get our solutions: `halab grade` confines that lab.
                 if not request.notebooks and clusters.is_empty(lab):
-                    reset.reset_to(lab, names[0], line)
+                    reset.reset_to(lab, names[0], print_line)
         run = chain.Run(lab, names, folder=request.folder, notebooks=request.notebooks)
-        run.keeps_disks = part.keeps_disks if part else anew
-        run.on_branch = lambda chapter: reset.reset_to(lab, chapter, line)
+        run.keeps_disks = part.keeps_disks if part else starts_from_scratch
+        run.on_branch = lambda chapter: reset.reset_to(lab, chapter, print_line)
         if part:
-            run.on_cell = partial(_tell_the_run, run)
-            return run.execute(line)
+            run.on_cell = partial(_report_cell_to_main_run, run)
+            return run.execute(print_line)
         return _execute_and_report(run, lab.host, as_json=request.as_json)
 
 
-def _tell_the_run(run: Run, chapter: str, done: int, cells: int) -> None:
-    cell = Cell(chapter=chapter, done=done, cells=cells, section=run.sections.get(chapter, ""))
+def _report_cell_to_main_run(run: Run, chapter: str, done: int, cells: int) -> None:
+    """Print a branch's progress as a line of JSON, which the main run reads."""
+    cell = CellProgress(
+        chapter=chapter, done=done, cells=cells, section=run.sections.get(chapter, "")
+    )
     click.echo(cell.model_dump_json())
 
 
-def _name_left_out(lab: Lab, asked: list[str], names: list[str]) -> None:
-    because: dict[str, list[str]] = {}
+def _print_left_out(lab: Lab, asked: list[str], names: list[str]) -> None:
+    """Print the chapters that were asked for but do not run, grouped by what the lab lacks."""
+    names_by_lack: dict[str, list[str]] = {}
     for name in asked:
         if name not in names:
             lacks = chapters.describe_lacking_settings(name, lab.settings)
-            because.setdefault(lacks or "hypervisor and network of its own", []).append(name)
-    for lacks, some in because.items():
-        screen.print(f"left out, because this lab has no {lacks}: {', '.join(some)}")
+            names_by_lack.setdefault(lacks or "hypervisor and network of its own", []).append(name)
+    for lacks, left_out in names_by_lack.items():
+        screen.print(f"left out, because this lab has no {lacks}: {', '.join(left_out)}")
 
 
 # -- the results ----------------------------------------------------------------------------------
@@ -264,40 +278,40 @@ def _execute_and_report(run: Run | SideBySide, host: Host, *, as_json: bool) -> 
     try:
         code = run_progress.execute(run)
     except HalabError as error:
-        _leave_page(host, run.folder, run.names, error.one_line)
+        _write_page(host, run.folder, run.names, error.one_line)
         raise
     _print_report(run.report, run.folder, as_json=as_json)
     screen.print(f"total: {outcomes.describe_total(run.report, run.names)}")
     failure = f"the run ended with exit status {code}, and its log says why" if code else ""
-    _leave_page(host, run.folder, run.names, failure)
+    _write_page(host, run.folder, run.names, failure)
     return code
 
 
-def _leave_page(host: Host, folder: Path, names: list[str], failure: str) -> None:
+def _write_page(host: Host, folder: Path, names: list[str], failure: str) -> None:
     """Write the page in the lab host, so that root opens nothing that a notebook has left."""
     if saved_clusters.is_grading_lab(host.paths):  # `halab grade` writes pages of its own
         return
-    line = printer()
-    with working("writing the page of results"):
+    print_line = make_printer()
+    with show_spinner("writing the page of results"):
         if host.inside:
-            page.write(folder, names, line, failure)
+            page.write(folder, names, print_line, failure)
             return
         try:
             writer = build_python_command("halabctl.run.page", str(folder), failure, *names)
             command = host.build_command_inside(*writer)
-            with other_labs.run_in_background(command, line) as process:
+            with other_labs.run_in_background(command, print_line) as process:
                 process.wait(seconds(PAGE_DEADLINE))
         except (HalabError, OSError, subprocess.TimeoutExpired) as error:
-            line(f"could not write {folder / page.INDEX}: {error}")
+            print_line(f"could not write {folder / page.INDEX}: {error}")
 
 
 def _print_report(report: Report, folder: Path, *, as_json: bool) -> None:
     if screen.is_terminal and not as_json:
-        short = [
+        failed_chapters = [
             chapter for chapter in report.chapters if chapter.exit_code == StudentError.exit_code
         ]
-        if short:
-            verdict_table.show(report.model_copy(update={"chapters": short}))
+        if failed_chapters:
+            verdict_table.show(report.model_copy(update={"chapters": failed_chapters}))
     table = Table("chapter", "points", "verdict", title=str(folder))
     for row in summarize(report.chapters):
         table.add_row(*row)

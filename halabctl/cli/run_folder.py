@@ -1,4 +1,4 @@
-"""The folder of a run. From the run's first moment on, it shows no result of an earlier one."""
+"""Prepare the folder of `halab run`, so that it never shows an earlier run's result as new."""
 
 import os
 import sys
@@ -20,7 +20,7 @@ UNFINISHED = "the run is still in progress, or it was killed"
 
 
 @dataclass
-class Begun:
+class RunFolder:
     """A run's folder, if it could be made, and its exit code."""
 
     folder: Path | None
@@ -28,24 +28,24 @@ class Begun:
 
 
 @contextmanager
-def begun(results: Path | None, started: str | None, names: list[str]) -> Iterator[Begun]:
-    """Around a run: prepare its folder, and leave the error there if the run writes no page.
+def prepare(results: Path | None, started: str | None, names: list[str]) -> Iterator[RunFolder]:
+    """Prepare a run's folder for the block, and write the error there if the run leaves no page.
 
     The command repeats itself through sudo and in the lab host. `started` is then the name of the
     folder that it has made in `runs/`.
     """
-    run = Begun(results)
+    run = RunFolder(results)
     if started and not results:
         run.folder = RUNS / started
     argv = sys.argv
     # If this fails, the run meets the same obstacle later, and then says what it is.
     with suppress(OSError, HalabError), as_owner():
         if not run.folder:
-            run.folder = _new_folder()
+            run.folder = _make_folder()
             sys.argv = [*argv, "--started", run.folder.name]
         if not started:
-            with lent_folders.pinned(_real(run.folder, results), make=True) as pinned:
-                _forget(pinned, names)
+            with lent_folders.pinned(_resolve_folder(run.folder, results), make=True) as pinned:
+                _remove_old_results(pinned, names)
             folders.point_latest(run.folder, RUNS)
     failure = ""
     try:
@@ -66,28 +66,28 @@ def begun(results: Path | None, started: str | None, names: list[str]) -> Iterat
             with (
                 suppress(OSError, ValueError, HalabError),
                 as_owner(),
-                lent_folders.pinned(_real(run.folder, results)) as pinned,
+                lent_folders.pinned(_resolve_folder(run.folder, results)) as pinned,
             ):
-                _leave_error(pinned, names, failure)
+                _write_error(pinned, names, failure)
 
 
-def _real(folder: Path, results: Path | None) -> Path:
-    """`runs/` itself may be a link, but no notebook can replace that."""
+def _resolve_folder(folder: Path, results: Path | None) -> Path:
+    """Return a run's folder without links. `runs/` may be one, which no notebook can replace."""
     return results or Path(os.path.realpath(RUNS), folder.name)
 
 
-def _new_folder() -> Path:
-    """Raises OSError, and UsageError if `runs/` in the working directory is not halab's."""
+def _make_folder() -> Path:
+    """Make a new folder in `runs/`. Raises OSError, or UsageError if `runs/` is not halab's."""
     own_folders.refuse_foreign(RUNS, "name another one with --results")
     if not os.path.lexists(RUNS):
         RUNS.mkdir(0o755)
         with suppress(OSError):  # not every file system has such attributes
-            os.setxattr(RUNS, own_folders.MADE, b"")
+            os.setxattr(RUNS, own_folders.MADE_ATTRIBUTE, b"")
     return folders.create(RUNS)
 
 
-def _forget(folder: Path, names: list[str]) -> None:
-    """Remove what an earlier run has said about these chapters; without any, about all."""
+def _remove_old_results(folder: Path, names: list[str]) -> None:
+    """Remove an earlier run's results for these chapters; without any names, for all."""
     page.write_error(folder, names, UNFINISHED)
     for name in names:
         for suffix in ("error", "html"):
@@ -95,15 +95,15 @@ def _forget(folder: Path, names: list[str]) -> None:
     path = folder / "report.json"
     with suppress(OSError, ValueError):
         report = Report.model_validate_json(read_text(path))
-        report.chapters = [one for one in report.chapters if one.name not in names]
+        report.chapters = [chapter for chapter in report.chapters if chapter.name not in names]
         if names and report.chapters:
             report.save(path)
             return
     path.unlink(missing_ok=True)
 
 
-def _leave_error(folder: Path, names: list[str], failure: str) -> None:
-    """A process nearer to the failure may have written the page already, and knew more."""
+def _write_error(folder: Path, names: list[str], failure: str) -> None:
+    """Write a page with the failure, unless a process that knew more has written one already."""
     if UNFINISHED in read_text(folder / page.INDEX):
         page.write_error(folder, names, failure)
     if not os.path.lexists(folder / "report.json"):

@@ -1,4 +1,4 @@
-"""How far `halab run` is: on a terminal a bar for each chapter that runs, and lines in a log."""
+"""Show the progress of `halab run`: a bar for each chapter on a terminal, and lines in a log."""
 
 import textwrap
 import time
@@ -6,19 +6,19 @@ from collections.abc import Callable
 
 from rich.progress import BarColumn, Progress, TaskID, TextColumn, TimeElapsedColumn
 
-from halabctl.cli.lab_host_entry import printer, screen
+from halabctl.cli.lab_host_entry import make_printer, screen
 lazy from halabctl.cli.side_by_side import SideBySide
 lazy from halabctl.run.chain import Run
 
 #: Least seconds between two lines about the cells of a chapter.
-EVERY = 30
+MIN_LOG_INTERVAL = 30
 
 
 def execute(run: Run | SideBySide) -> int:
     """Execute a run and show its progress. Returns its exit code."""
     if not screen.is_interactive:
-        run.on_cell = cell_lines(printer(), run.sections)
-        return run.execute(printer())
+        run.on_cell = make_progress_logger(make_printer(), run.sections)
+        return run.execute(make_printer())
     columns = (TimeElapsedColumn(), BarColumn(12), TextColumn("{task.description}", markup=False))
     with Progress(*columns, console=screen, transient=True, refresh_per_second=2) as progress:
         bars: dict[str, TaskID] = {}
@@ -26,7 +26,7 @@ def execute(run: Run | SideBySide) -> int:
 
         def on_cell(chapter: str, done: int, cells: int) -> None:
             place = f"{run.names.index(chapter) + 1} of {len(run.names)}"
-            text = f"{chapter} ({place}): {_section(run.sections, chapter)}"
+            text = f"{chapter} ({place}): {_get_section_title(run.sections, chapter)}"
             text = textwrap.shorten(text, max(screen.width - 22, 20), placeholder=" …")
             if chapter not in bars:
                 bars[chapter] = progress.add_task(text)
@@ -43,21 +43,23 @@ def execute(run: Run | SideBySide) -> int:
         return run.execute(show)
 
 
-def _section(sections: dict[str, str], chapter: str) -> str:
-    """The title of the section that runs. A notebook's text must not steer the terminal."""
+def _get_section_title(sections: dict[str, str], chapter: str) -> str:
+    """Return the title of the running section, without characters that control a terminal."""
     return "".join(filter(str.isprintable, sections.get(chapter, "")))[:100] or "starting"
 
 
-def cell_lines(
-    line: Callable[[str], None], sections: dict[str, str]
+def make_progress_logger(
+    print_line: Callable[[str], None], sections: dict[str, str]
 ) -> Callable[[str, int, int], None]:
-    """Return a function for `Run.on_cell` that calls `line` only now and then."""
-    last: dict[str, float] = {}
+    """Return a function for `Run.on_cell` that prints a line only now and then."""
+    last_printed: dict[str, float] = {}
 
     def on_cell(chapter: str, done: int, cells: int) -> None:
         now = time.monotonic()
-        if now - last.setdefault(chapter, now) >= EVERY:
-            last[chapter] = now
-            line(f"  {chapter}: {_section(sections, chapter)} ({done / max(cells, 1):.0%})")
+        if now - last_printed.setdefault(chapter, now) >= MIN_LOG_INTERVAL:
+            last_printed[chapter] = now
+            print_line(
+                f"  {chapter}: {_get_section_title(sections, chapter)} ({done / max(cells, 1):.0%})"
+            )
 
     return on_cell

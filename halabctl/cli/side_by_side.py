@@ -28,9 +28,9 @@ lazy from halab.host.lab_host import Host
 lazy from halabctl.run.branching import Branch, Schedule
 
 #: The lab of a branch: the number of its first chapter, and the id of the run's process.
-NAME = re.compile(r"branch-[0-9]{2}-pid([0-9]{1,7})")
+BRANCH_LAB_NAME = re.compile(r"branch-[0-9]{2}-pid([0-9]{1,7})")
 #: Seconds that a run waits for one of its parts to end. Each cell has a deadline of its own.
-LONGEST = 24 * 3600
+PART_TIMEOUT = 24 * 3600
 
 
 class Part(BaseModel):
@@ -46,7 +46,7 @@ class Part(BaseModel):
     beside: str = ""
 
 
-class Cell(BaseModel):
+class CellProgress(BaseModel):
     """A line in which a part says how far it is. Its other lines are text for the user."""
 
     chapter: str
@@ -56,7 +56,7 @@ class Cell(BaseModel):
 
 
 @dataclass
-class _Started:
+class _RunningPart:
     """A part that runs. Closing `stack` ends it, and removes its lab if that is not the user's."""
 
     branch: Branch
@@ -77,25 +77,27 @@ class SideBySide:
         self.report = Report(schema=1, lab=make_lab_facts(host.record.model_dump()), is_copy=True)
         self._host, self._schedule, self._notebooks = host, schedule, notebooks
         self._command = clusters.make_command_id()
-        self._running: list[_Started] = []
+        self._running: list[_RunningPart] = []
         #: The chapter that the user's lab ran last, and the verdicts of the other labs.
         self._ended_here: str | None = None
         self._elsewhere: list[Chapter] = []
 
-    def execute(self, line: Callable[[str], None]) -> int:
+    def execute(self, print_line: Callable[[str], None]) -> int:
         """Run the branches. Returns the exit code of the earliest one that did not pass, or 0."""
-        other_labs.remove_orphans(NAME)
+        other_labs.remove_orphans(BRANCH_LAB_NAME)
         self._forget_earlier_results()
         codes = {}
         try:
-            self._begin_all(line)
+            self._start_ready_branches(print_line)
             while self._running:
-                part = eventually(self._ended, within=LONGEST, what="a branch has ended")[0]
+                part = eventually(
+                    self._list_ended_parts, within=PART_TIMEOUT, what="a branch has ended"
+                )[0]
                 self._running.remove(part)
                 part.stack.close()
                 codes[part.branch.names[0]] = part.process.returncode
                 self._schedule.end(part.branch, passed=not part.process.returncode)
-                self._begin_all(line)
+                self._start_ready_branches(print_line)
         finally:
             self._end_all()
             self._gather_verdicts()
@@ -103,56 +105,63 @@ class SideBySide:
         known = (0, StudentError.exit_code, UsageError.exit_code)
         return code if code in known else LabError.exit_code
 
-    def _ended(self) -> list[_Started]:
+    def _list_ended_parts(self) -> list[_RunningPart]:
         return [part for part in self._running if part.process.poll() is not None]
 
     def _end_all(self) -> None:
         """Interrupt the parts that still run. A second Ctrl-C must not leave their labs behind."""
-        before = signal.signal(signal.SIGINT, lambda number, frame: None)
+        old_handler = signal.signal(signal.SIGINT, lambda number, frame: None)
         with ExitStack() as stacks:
-            stacks.callback(signal.signal, signal.SIGINT, before)
+            stacks.callback(signal.signal, signal.SIGINT, old_handler)
             for part in self._running:
                 part.process.terminate()
                 stacks.push(part.stack)
 
     # -- one branch -----------------------------------------------------------------------------
 
-    def _begin_all(self, line: Callable[[str], None]) -> None:
+    def _start_ready_branches(self, print_line: Callable[[str], None]) -> None:
+        """Start each branch that the schedule allows now."""
         while chosen := self._schedule.begin_next():
-            branch, here = chosen
+            branch, is_in_users_lab = chosen
             with ExitStack() as stack:
-                begin = self._begin_here if here else self._begin_elsewhere
-                process = begin(branch, stack, self._reader(branch, line))
-                self._running.append(_Started(branch, process, stack.pop_all()))
+                begin = self._start_in_users_lab if is_in_users_lab else self._start_in_new_lab
+                process = begin(branch, stack, self._make_line_reader(branch, print_line))
+                self._running.append(_RunningPart(branch, process, stack.pop_all()))
 
-    def _begin_here(
-        self, branch: Branch, stack: ExitStack, line: Callable[[str], None]
+    def _start_in_users_lab(
+        self, branch: Branch, stack: ExitStack, print_line: Callable[[str], None]
     ) -> subprocess.Popen[str]:
         first = branch.names[0]
-        goes_on = first == self.names[0] or chapters.can_follow(first, self._ended_here)
+        continues_cluster = first == self.names[0] or chapters.can_follow(first, self._ended_here)
         self._ended_here = branch.names[-1]
-        command = self._part(branch, self.folder, reset=not goes_on)
-        return stack.enter_context(other_labs.run_in_background(command, line))
+        command = self._make_part_command(branch, self.folder, reset=not continues_cluster)
+        return stack.enter_context(other_labs.run_in_background(command, print_line))
 
-    def _begin_elsewhere(
-        self, branch: Branch, stack: ExitStack, line: Callable[[str], None]
+    def _start_in_new_lab(
+        self, branch: Branch, stack: ExitStack, print_line: Callable[[str], None]
     ) -> subprocess.Popen[str]:
         name = f"branch-{branch.names[0][:2]}-pid{os.getpid()}"
         folder = self.folder / f".{name}"
         stack.callback(other_labs.remove, name)
-        with self._results() as results:
+        with self._open_results_folder() as results:
             (results / folder.name).mkdir(0o755, exist_ok=True)
         stack.callback(self._take_results, branch, name, folder)
-        other = f", with {chapters.format_settings(branch.settings)}" if branch.settings else ""
-        line(f"in a lab of its own{other}")
+        settings_note = (
+            f", with {chapters.format_settings(branch.settings)}" if branch.settings else ""
+        )
+        print_line(f"in a lab of its own{settings_note}")
         # `bridge` may be the shorthand for a type of bridge, which would win.
         bridge = self._host.settings.model_dump(include={"bridge", "bridge_type"})
         env = chapters.make_environment({"name": name, **bridge, **branch.settings})
-        command = self._part(branch, folder, reset=True, beside=self._host.settings.name)
-        return stack.enter_context(other_labs.run_in_background(command, line, env=env))
+        command = self._make_part_command(
+            branch, folder, reset=True, beside=self._host.settings.name
+        )
+        return stack.enter_context(other_labs.run_in_background(command, print_line, env=env))
 
-    def _part(self, branch: Branch, folder: Path, *, reset: bool, beside: str = "") -> list[str]:
-        """The command line of a part."""
+    def _make_part_command(
+        self, branch: Branch, folder: Path, *, reset: bool, beside: str = ""
+    ) -> list[str]:
+        """Return the command line of the `halab run` that executes this branch."""
         keeps_disks = self.names[0] == chapters.names()[0]
         part = Part(command=self._command, reset=reset, keeps_disks=keeps_disks, beside=beside)
         options = ["--from", branch.names[0], "--to", branch.names[-1], "--results", str(folder)]
@@ -160,36 +169,38 @@ class SideBySide:
             options += ["--notebooks", str(self._notebooks)]
         return build_python_command("halab", "run", *options, "--part", part.model_dump_json())
 
-    def _reader(self, branch: Branch, line: Callable[[str], None]) -> Callable[[str], None]:
-        """A function that shows a line of a part. Each line names its chapter or its branch."""
+    def _make_line_reader(
+        self, branch: Branch, print_line: Callable[[str], None]
+    ) -> Callable[[str], None]:
+        """Return a function that shows a part's progress, and its text with a chapter's name."""
 
         def read(text: str) -> None:
             with suppress(ValidationError):
-                cell = Cell.model_validate_json(text)
+                cell = CellProgress.model_validate_json(text)
                 if cell.chapter in branch.names:
                     self.sections[cell.chapter] = cell.section
                     self.on_cell(cell.chapter, cell.done, cell.cells)
                     return
-            named = text.startswith(tuple(branch.names))
-            line(text if named else f"  {branch.names[0]}: {text.strip()}")
+            has_chapter_name = text.startswith(tuple(branch.names))
+            print_line(text if has_chapter_name else f"  {branch.names[0]}: {text.strip()}")
 
         return read
 
     # -- results --------------------------------------------------------------------------------
 
     @contextmanager
-    def _results(self) -> Iterator[Path]:
-        """Work in the run's folder as its owner. A notebook could replace it by a link."""
+    def _open_results_folder(self) -> Iterator[Path]:
+        """Yield the run's folder, as its owner, and safe from a notebook that makes it a link."""
         with as_owner(), lent_folders.pinned(self.folder) as folder:
             yield folder
 
     def _forget_earlier_results(self) -> None:
         """Remove what another run left in the folder about these chapters, as `chain.Run` does."""
-        with self._results() as results:
+        with self._open_results_folder() as results:
             path = results / "report.json"
             earlier = Report.load(path) if path.exists() else self.report
             if earlier.lab == self.report.lab:
-                others = [one for one in earlier.chapters if one.name not in self.names]
+                others = [chapter for chapter in earlier.chapters if chapter.name not in self.names]
                 self.report.chapters = others
             self.report.save(path)
             for name in self.names:
@@ -197,21 +208,23 @@ class SideBySide:
 
     def _take_results(self, branch: Branch, lab: str, folder: Path) -> None:
         """Take the notebooks of another lab, and the verdicts that its machine's side gave."""
-        graded = self._host.settings.model_copy(update={"name": lab}).paths.report
-        if graded.exists():  # it also has the chapters that a reset ran again
-            found = Report.load(graded).chapters
-            self._elsewhere += [one for one in found if one.name in branch.names]
-        with self._results() as results:
+        report_path = self._host.settings.model_copy(update={"name": lab}).paths.report
+        if report_path.exists():  # it also has the chapters that a reset ran again
+            graded_chapters = Report.load(report_path).chapters
+            self._elsewhere += [
+                chapter for chapter in graded_chapters if chapter.name in branch.names
+            ]
+        with self._open_results_folder() as results:
             for name in branch.names:
                 for file in (f"{name}.ipynb", f"{name}.error"):
-                    with suppress(FileNotFoundError), lent_folders.pinned(folder) as own:
-                        (own / file).rename(results / file)
+                    with suppress(FileNotFoundError), lent_folders.pinned(folder) as part_folder:
+                        (part_folder / file).rename(results / file)
             remove_tree(results / folder.name)
 
     def _gather_verdicts(self) -> None:
         """Add the verdicts of the other labs to the run's report, and to the user's lab's own."""
         others = Report(schema=1, lab=self.report.lab, chapters=self._elsewhere)
-        with self._results() as results:
+        with self._open_results_folder() as results:
             path = results / "report.json"
             both = [*Report.load(path).chapters, *others.chapters]
             self.report.chapters = sorted(both, key=lambda chapter: chapter.name)

@@ -18,7 +18,7 @@ lazy from halabctl.classroom.hand_ins import archives, choosing, copies, missing
 lazy from halabctl.classroom.hand_ins.hand_in import HandIn, HandInFile
 lazy from halabctl.classroom.records import results
 lazy from halabctl.classroom.records.results import Results
-lazy from halabctl.cli.replay import failed_cells, replay
+lazy from halabctl.cli.replay import describe_failed_cells, replay
 lazy from halabctl.editions import maximum_points, submission
 lazy from halabctl.editions.submission import Manifest
 lazy from halabctl.jupyter import last_replay
@@ -72,9 +72,11 @@ def submit(
     folder = folder or Path()
     if (folder / "work").is_dir() and not any(folder.glob("[0-9][0-9]-*.ipynb")):
         folder /= "work"
-    every = last is None and listed is None
-    chosen = chapters.names() if every else chapter_choice.select_from_options(None, last, listed)
-    manifest, notebooks = _look(folder, student.strip(), chosen, every=every)
+    takes_all = last is None and listed is None
+    chosen = (
+        chapters.names() if takes_all else chapter_choice.select_from_options(None, last, listed)
+    )
+    manifest, notebooks = _choose_notebooks(folder, student.strip(), chosen, takes_all=takes_all)
     write = write_bytes if out else _write_beside_notebooks
     out = out or folder / f"{results.folder_name(manifest.student)}.zip"
     if out.suffix != ".zip":
@@ -88,7 +90,7 @@ def submit(
         raise UsageError(message, fix=f"{fix} another --out") from None
     click.echo(f"hand in this file: {out.absolute()}")
     if check:
-        return _check(out, list(notebooks), results.folder_name(manifest.student), folder)
+        return _grade_and_show(out, list(notebooks), results.folder_name(manifest.student), folder)
     if not no_replay:
         replay(packed, folder, list(notebooks))
     return 0
@@ -124,36 +126,42 @@ def _describe_notebook(summary: choosing.NotebookSummary) -> str:
     return f"{summary.file.place.name}, {state}"
 
 
-def _look(
-    folder: Path, student: str, chosen: list[str], *, every: bool
+def _choose_notebooks(
+    folder: Path, student: str, chosen: list[str], *, takes_all: bool
 ) -> tuple[Manifest, dict[str, Path]]:
-    """Choose the notebooks as a teacher's halab will, and print what they lack."""
+    """Choose the notebooks as a teacher's halab will, and print what they lack.
+
+    Returns the hand-in's manifest, and chapter -> its notebook. `takes_all` means that the student
+    has named no chapters.
+    """
     choice = choosing.choose(HandIn(student, _list_notebooks(folder)), chosen)
-    begun = {name: seen for name, (seen, _) in choice.chosen.items() if seen.begun}
-    for name, (seen, _) in choice.chosen.items():
-        click.echo(f"{name}: {_describe_notebook(seen)}")
+    begun = {name: summary for name, (summary, _) in choice.chosen.items() if summary.begun}
+    for name, (summary, _) in choice.chosen.items():
+        click.echo(f"{name}: {_describe_notebook(summary)}")
     # A backup must not stand in for the chapter's own file.
     needed = tuple(f"{name}.ipynb" if name in begun else name for name in chosen)
     for note in choice.problems:
         if note.startswith(needed) and (copies.UNREADABLE in note or copies.TOO_LONG in note):
             raise UsageError(note, fix="repair the file, or leave its chapter out with --chapters")
-        if not (every and note.startswith("not handed in")):  # an edition may lack chapters
+        if not (takes_all and note.startswith("not handed in")):  # an edition may lack chapters
             click.echo(f"note: {note}")
     if not begun:
         fix = "save your notebooks, or name their folder"
-        if every:
+        if takes_all:
             raise UsageError(f"{folder.resolve()} has no chapter with an answer", fix=fix)
         lack = f"{folder.resolve()} has no answer to {', '.join(chosen)}"
         raise UsageError(lack, fix=f"correct --chapters, {fix}")
-    unanswered = {name: list(seen.unanswered) for name, seen in begun.items() if seen.unanswered}
+    unanswered = {
+        name: list(summary.unanswered) for name, summary in begun.items() if summary.unanswered
+    }
     manifest = Manifest(student=student, edition=begun[min(begun)].variant, unanswered=unanswered)
-    notebooks = {name: Path(seen.file.place) for name, seen in begun.items()}
+    notebooks = {name: Path(summary.file.place) for name, summary in begun.items()}
     for note in missing_files.describe_missing_files(folder, notebooks):
         click.echo(f"warning: {note}")
     return manifest, notebooks
 
 
-def _check(path: Path, packed: list[str], student: str, folder: Path) -> int:
+def _grade_and_show(path: Path, packed: list[str], student: str, folder: Path) -> int:
     """Grade a hand-in with `halab grade`, and show the verdicts. Returns the exit code."""
     with tempfile.TemporaryDirectory(prefix="halab-submit-", dir="/var/tmp") as name:
         # No notebook can read these. The file's name becomes the heading of the page.
@@ -168,21 +176,23 @@ def _check(path: Path, packed: list[str], student: str, folder: Path) -> int:
         for written in out.glob("students/*/feedback.html"):
             _write_beside_notebooks(page, written.read_bytes())
     if not outcomes or not outcomes[0].report:
-        why = outcomes[0].error if outcomes else "see above"
-        raise LabError(f"your file is written, but it got no grade: {why}", fix="halab doctor")
+        reason = outcomes[0].error if outcomes else "see above"
+        raise LabError(f"your file is written, but it got no grade: {reason}", fix="halab doctor")
     graded = outcomes[0].report.chapters
     last_replay.record(folder, graded, packed)
-    for one in graded:
-        remarks = [check for check in one.checks if check.verdict != "passed"]
-        click.echo(str(one) if remarks else f"{one.name}: {one.score}")
+    for graded_chapter in graded:
+        remarks = [check for check in graded_chapter.checks if check.verdict != "passed"]
+        click.echo(
+            str(graded_chapter) if remarks else f"{graded_chapter.name}: {graded_chapter.score}"
+        )
     for chapter in outcomes[0].parts:
-        for text in failed_cells(outcomes[0], chapter):
+        for text in describe_failed_cells(outcomes[0], chapter):
             click.echo(text)
     click.echo(f"the same as a page: {page.absolute()}")
-    worth = {one.name: one.max_points for one in graded}
-    most = sum(worth.get(name) or maximum_points.compute_for_chapter(name) for name in packed)
-    total = sum(one.points for one in graded if one.name in packed)
-    click.echo(f"total: {total:g} of {most:g} points")
+    worth = {graded_chapter.name: graded_chapter.max_points for graded_chapter in graded}
+    maximum = sum(worth.get(name) or maximum_points.compute_for_chapter(name) for name in packed)
+    total = sum(graded_chapter.points for graded_chapter in graded if graded_chapter.name in packed)
+    click.echo(f"total: {total:g} of {maximum:g} points")
     return StudentError.exit_code if outcomes[0].report.exit_code else 0
 
 

@@ -10,7 +10,7 @@ from halab.lab import incident_record
 from halab.lab.lab import get_current_lab
 from halabctl import chapter_choice
 from halabctl.cli.incident_commands import _lock_lab
-from halabctl.cli.lab_host_entry import _run_and_publish, started_host
+from halabctl.cli.lab_host_entry import rerun_and_cache_snapshots, start_host_for_run
 from halabctl.run import exchange
 lazy from halabctl.run import reset
 
@@ -24,13 +24,13 @@ def tour(end: bool) -> int:
 
     Example: halab tour && halab drill power-cut
     """
-    lab, last = get_current_lab(), manifests.find_first_with_service().name
+    lab, last_chapter = get_current_lab(), manifests.find_first_with_service().name
     if not lab.settings.capabilities.makes_nodes:
         raise UsageError("the tour needs nodes that halab makes", fix="begin with chapter 02")
-    chapter_choice.require_nodes([last], lab.settings.nodes)
+    chapter_choice.require_nodes([last_chapter], lab.settings.nodes)
     chapter_choice.refuse_untrusted_working_directory()
     if not lab.host.inside:
-        return _run_and_publish(started_host())
+        return rerun_and_cache_snapshots(start_host_for_run())
     if saved_clusters.is_grading_lab(lab.settings.paths):
         click.echo("halab takes no tour while it grades a hand-in")
         return 0
@@ -47,7 +47,7 @@ def tour(end: bool) -> int:
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
         clusters.begin_tour(lab, progress_events.report_step)
         reset.build_to_end_of(
-            lab, chapter_choice.list_notebooks_up_to(last), progress_events.report_step
+            lab, chapter_choice.list_notebooks_up_to(last_chapter), progress_events.report_step
         )
         clusters.mark_tour_built(lab)
     click.echo("The cluster is ready.")

@@ -28,7 +28,7 @@ def stored(out):
 @pytest.mark.parametrize("command", COMMANDS)
 def test_a_command_keeps_verdicts_attempts_and_the_override(tmp_path, monkeypatch, command):
     monkeypatch.setattr(runner, "regrade", lambda _, report, answers, more: Report.load(report))
-    monkeypatch.setattr(class_commands, "as_root", lambda: None)
+    monkeypatch.setattr(class_commands, "become_root", lambda: None)
     monkeypatch.setattr(pool, "grade", None)  # no lab may start
     unpack("class-3b76499", tmp_path / "downloads")
     out = unpack("class-b62ba21", tmp_path) / "results"

@@ -74,7 +74,7 @@ def test_results_keep_their_verdicts_their_table_and_their_override(tmp_path, mo
 
     asked = []
     monkeypatch.setattr(runner, "regrade", same_verdicts)
-    monkeypatch.setattr(class_commands, "as_root", lambda: None)
+    monkeypatch.setattr(class_commands, "become_root", lambda: None)
     monkeypatch.setattr(pool, "grade", None)  # no lab may start
     out = unpack("class-3b76499", tmp_path) / "results"
     before, overrides = table(out / "class.csv"), (out / "overrides.csv").read_bytes()

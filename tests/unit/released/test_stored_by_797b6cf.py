@@ -123,7 +123,7 @@ def stopped(tmp_path, monkeypatch):
         (top / which).rename(settings.folder)
         lab = SimpleNamespace(paths=settings.paths, engine=DiskFiles(Host(settings)), given=[])
         lab.status = json.loads((top / f"{which}.status.json").read_text())
-        monkeypatch.setattr(lab_commands, "as_root", lambda: None)
+        monkeypatch.setattr(lab_commands, "become_root", lambda: None)
         monkeypatch.setattr(
             cluster_keeper.Keeper, "_connect", lambda _, saved, __: lab.given.append(saved)
         )
@@ -274,7 +274,7 @@ def test_results_keep_their_points_their_roster_and_their_overrides(tmp_path, mo
 
     asked = []
     monkeypatch.setattr(runner, "regrade", same_verdicts)
-    monkeypatch.setattr(class_commands, "as_root", lambda: None)
+    monkeypatch.setattr(class_commands, "become_root", lambda: None)
     monkeypatch.setattr(pool, "grade", None)  # no lab may start
     out = unpack("class-797b6cf", tmp_path) / "results"
     before, overrides = table(out / "class.csv"), (out / "overrides.csv").read_bytes()

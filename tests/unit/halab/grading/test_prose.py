@@ -73,7 +73,7 @@ def test_a_terminal_gets_wrapped_prose_with_whole_commands_and_no_control_of_a_n
     message = f"It is wrong.\nobserved: \x1b]0;x\x07\nhint: {'word ' * 13}`{command}` {'so ' * 40}"
     check = Check(id="a", title="long " * 30, verdict="failed", message=message)
     check = verdict_messages.add_parts(check)
-    shown = unstyle(verdict_table.text(Chapter(name="01", checks=[check]), 80))
+    shown = unstyle(verdict_table.format_chapter(Chapter(name="01", checks=[check]), 80))
     assert max(map(len, shown.splitlines())) <= 80
     assert command in shown
     assert not set(shown) & set("`\x1b\x07")

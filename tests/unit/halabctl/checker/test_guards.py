@@ -51,7 +51,7 @@ def test_a_guard_earns_its_points_from_half_of_the_others_on(write, path, small,
     report = runner.run([CHAPTER], path)
     assert points(report) == earned
     chapter = report.chapter(CHAPTER)
-    shown = [str(chapter), chapter._repr_html_(), verdict_table.text(chapter, 200)]
+    shown = [str(chapter), chapter._repr_html_(), verdict_table.format_chapter(chapter, 200)]
     for text in [*shown, export.as_markdown(report), tables.format_gradescope(report)]:
         assert text.count(SENTENCE) == (earned[0] < 6)
 

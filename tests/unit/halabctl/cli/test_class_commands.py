@@ -29,7 +29,7 @@ def graded(monkeypatch: pytest.MonkeyPatch) -> list[str]:
             yield Graded(done.model_copy(update={"digest": one.digest}), b"")
 
     monkeypatch.setattr(pool, "grade_all", grade_all)
-    monkeypatch.setattr(class_commands, "as_root", lambda: None)
+    monkeypatch.setattr(class_commands, "become_root", lambda: None)
     monkeypatch.setattr(job, "digest_course", lambda: "")
     return seen
 

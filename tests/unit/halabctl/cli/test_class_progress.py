@@ -19,7 +19,7 @@ def test_the_table_has_the_students_whose_labs_run() -> None:
         display.began("bob", "01-environment")
         display.began("bob", "02-corosync")
         display.graded(outcome("alice"))
-        console.print(display._table())
+        console.print(display._make_table())
     printed = written.getvalue()
     assert "alice: 01: 1 of 2 points" in printed
     last = printed.rpartition("student")[2]

@@ -228,7 +228,7 @@ def test_a_cluster_is_kept_even_if_nobody_was_seen_in_it(engine):
 
 @pytest.mark.lengthy
 def test_resets_beside_jupyterlab_push_nothing_out(engine, monkeypatch):
-    monkeypatch.setattr(course_commands, "jupyterlab_open", lambda lab: True)
+    monkeypatch.setattr(course_commands, "is_jupyterlab_open", lambda lab: True)
     for _ in range(11):
         ok("reset", "02")
     ok("restore")

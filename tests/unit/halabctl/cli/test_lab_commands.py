@@ -123,7 +123,7 @@ def test_without_a_terminal_down_needs_yes_for_a_students_work(
     settings, monkeypatch, left, is_used, options, ends
 ):
     ended = []
-    monkeypatch.setattr(lab_commands, "end", ended.append)
+    monkeypatch.setattr(lab_commands, "remove_lab", ended.append)
     for folder in (settings.paths.folder / left, settings.paths.records):
         folder.mkdir(parents=True, exist_ok=True)
     if not is_used:

@@ -72,12 +72,12 @@ def test_a_second_run_in_the_same_lab_is_refused(tmp_path: Path) -> None:
     lab: Any = inside_of(tmp_path)
     lab.settings.paths.locks.mkdir()
     with (
-        lab_host_entry.only_run(lab),
+        lab_host_entry.hold_lab(lab),
         pytest.raises(UsageError, match="already in progress"),
-        lab_host_entry.only_run(lab),
+        lab_host_entry.hold_lab(lab),
     ):
         pass
-    with lab_host_entry.only_run(lab):
+    with lab_host_entry.hold_lab(lab):
         pass
 
 
@@ -85,24 +85,26 @@ def test_settings_that_differ_from_those_of_a_running_lab_are_refused(about: dic
     from halab.core.settings import load
 
     with pytest.raises(UsageError, match=r"nodes=3(?s:.*)nodes=5(?s:.*)halab down"):
-        lab_host_entry.same_settings(Host(load()), load(nodes=5))
+        lab_host_entry.require_same_settings(Host(load()), load(nodes=5))
 
 
 def test_another_timeout_scale_is_accepted(about: dict) -> None:
     from halab.core.settings import load
 
-    lab_host_entry.same_settings(Host(load()), load(timeout_scale=3))  # raises nothing
+    lab_host_entry.require_same_settings(Host(load()), load(timeout_scale=3))  # raises nothing
     with pytest.raises(UsageError):
-        lab_host_entry.same_settings(Host(load()), load(timeout_scale=3, memory=2048))
+        lab_host_entry.require_same_settings(Host(load()), load(timeout_scale=3, memory=2048))
 
 
 def test_a_setting_that_is_not_recorded_had_its_default(about: dict, settings: Settings) -> None:
     del about["settings"]["host"]
     settings.paths.host_record.write_text(json.dumps(about))
     labs.migrate(Host(settings))
-    lab_host_entry.same_settings(Host(settings), settings)  # raises nothing
+    lab_host_entry.require_same_settings(Host(settings), settings)  # raises nothing
     with pytest.raises(UsageError, match="host=private"):
-        lab_host_entry.same_settings(Host(settings), settings.model_copy(update={"host": "system"}))
+        lab_host_entry.require_same_settings(
+            Host(settings), settings.model_copy(update={"host": "system"})
+        )
 
 
 def test_the_caller_is_the_user_behind_sudo(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -116,14 +118,14 @@ def test_an_open_jupyterlab_is_found_by_its_socket(settings: Settings) -> None:
     # The path of a socket has at most 107 bytes, and pytest's folder may be longer.
     settings = settings.model_copy(update={"state": Path("state")})
     lab = Lab(settings)
-    assert not lab_host_entry.jupyterlab_open(lab)
+    assert not lab_host_entry.is_jupyterlab_open(lab)
     (settings.paths.desk / "tmp1").mkdir(parents=True)
-    assert not lab_host_entry.jupyterlab_open(lab)
+    assert not lab_host_entry.is_jupyterlab_open(lab)
     with socket.socket(socket.AF_UNIX) as server:
         server.bind(str(settings.paths.desk / "tmp1" / SOCKET))
         server.listen()
-        assert lab_host_entry.jupyterlab_open(lab)
-    assert not lab_host_entry.jupyterlab_open(lab)  # the file stays when JupyterLab is killed
+        assert lab_host_entry.is_jupyterlab_open(lab)
+    assert not lab_host_entry.is_jupyterlab_open(lab)  # the file stays when JupyterLab is killed
 
 
 def test_a_stopped_lab_gives_way_to_other_settings_only_without_work(about, monkeypatch):
@@ -131,10 +133,10 @@ def test_a_stopped_lab_gives_way_to_other_settings_only_without_work(about, monk
     (host.paths.nodes / "pacemaker01").mkdir(parents=True)
     monkeypatch.setattr(ending, "stop", lambda self: None)
     with pytest.raises(UsageError, match="nodes=3"):
-        lab_host_entry._resumes(host)
+        lab_host_entry._can_resume(host)
     assert host.paths.nodes.exists()
     saved_clusters.untouched_mark(host.paths).touch()
-    assert not lab_host_entry._resumes(host)
+    assert not lab_host_entry._can_resume(host)
     assert not host.folder.exists()
 
 

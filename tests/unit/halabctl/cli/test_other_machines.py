@@ -81,4 +81,4 @@ def test_no_folder_work_is_made_inside_work(tmp_path, monkeypatch):
     monkeypatch.setattr(
         lab_host_entry, "WRITABLE", (tmp_path / "work/runs", tmp_path / "work/work")
     )
-    assert lab_host_entry.course_folders() == [tmp_path / "work/runs"]
+    assert lab_host_entry.list_course_folders() == [tmp_path / "work/runs"]

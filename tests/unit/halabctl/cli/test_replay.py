@@ -76,7 +76,7 @@ def compared(own, new, part=None, error=""):
     report = Report(schema=1, lab=FACTS, chapters=[new])
     parts = {FOUR: part or Part()}
     outcome = Outcome(student="ada", digest="", report=report, parts=parts, error=error)
-    return "\n".join(replay.compared(outcome, {FOUR: own}, [FOUR]))
+    return "\n".join(replay.compare_with_first_page(outcome, {FOUR: own}, [FOUR]))
 
 
 def test_only_what_has_changed_gets_a_lab_again(labs, points):
@@ -183,7 +183,7 @@ def test_the_file_comes_first_and_stays_without_a_replay(tmp_path, monkeypatch, 
         raise error
         yield
 
-    monkeypatch.setattr(replay, "_connected", connected)
+    monkeypatch.setattr(replay, "_connect_to_service", connected)
     (tmp_path / f"{ONE}.ipynb").write_text(answered("x"))
     done = halab("submit", "--student", "ada")
     assert done.exit_code == 0 and f"written, but untested: {why}" in done.output
@@ -195,7 +195,7 @@ def test_the_first_page_gets_the_points_of_a_replay(tmp_path, monkeypatch):
     report = Report(schema=1, lab=FACTS, chapters=[chapter(ONE, x="passed", y="failed")])
     outcome = Outcome(student="ada", digest="", report=report, parts={ONE: Part()})
     ours, theirs = socket.socketpair()
-    monkeypatch.setattr(replay, "_connected", lambda: ours)
+    monkeypatch.setattr(replay, "_connect_to_service", lambda: ours)
     monkeypatch.setattr(replay, "read_answer", lambda *_: outcome.model_dump(by_alias=True))
     with theirs:
         replay.replay(b"zip", tmp_path, [ONE])
@@ -215,7 +215,7 @@ def test_sudo_is_never_allowed_to_ask(tmp_path, monkeypatch):
 
 @pytest.mark.lengthy
 def test_the_real_program_refuses_too_many_bytes(tmp_path, root, capfd):
-    replay.replay(bytes(2 * replay_service.LARGEST), tmp_path, [ONE])
+    replay.replay(bytes(2 * replay_service.MAX_HAND_IN_BYTES), tmp_path, [ONE])
     out, err = capfd.readouterr()
     assert "untested: a replay takes at most 9 MB" in out and not err
 

@@ -49,7 +49,7 @@ def test_a_run_that_ends_early_leaves_its_error(earlier, tmp_path, monkeypatch, 
             raise end
         return 3
 
-    monkeypatch.setattr(run_command, "_outside", outside)
+    monkeypatch.setattr(run_command, "_run_from_machine", outside)
     assert halab("run", "--markdown", "report.md", *["--results", str(earlier)] * named).exit_code
     assert_red(folder, why)
     assert not (tmp_path / "report.md").exists()
@@ -93,10 +93,10 @@ def test_the_repeated_command_keeps_the_folder_and_its_error_wins(monkeypatch):
         raise LabError("no nodes")
 
     def outside(lab, request, names):
-        monkeypatch.setattr(run_command, "_outside", in_the_lab_host)
+        monkeypatch.setattr(run_command, "_run_from_machine", in_the_lab_host)
         return halab("run", *sys.argv[-2:]).exit_code
 
-    monkeypatch.setattr(run_command, "_outside", outside)
+    monkeypatch.setattr(run_command, "_run_from_machine", outside)
     assert halab("run").exit_code == 3
     (folder,) = run_folder.RUNS.glob("2*")
     assert_red(folder, "no nodes")

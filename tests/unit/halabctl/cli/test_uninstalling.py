@@ -73,7 +73,7 @@ def test_a_lab_that_cannot_be_ended_keeps_the_images(
     def fail(host: Host) -> None:
         raise LabError("the lab does not end")
 
-    monkeypatch.setattr(machine_commands, "end", fail)
+    monkeypatch.setattr(machine_commands, "remove_lab", fail)
     assert halab("uninstall", "--yes").exit_code == 3
     assert (made.cache / IMAGE).exists()
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from halabctl.cli.machine_commands import INSTALL
+from halabctl.cli.machine_commands import INSTALL_SCRIPT
 
 #: arping is installed, everything else is missing.
 DPKG_QUERY = 'for package; do :; done\n[ "$package" != arping ] || printf installed\n'
@@ -43,7 +43,9 @@ def install(
     log.write_text("")
     script = programs.parent / "script"
     (programs.parent / "os-release").write_text("ID=debian")
-    text = INSTALL.read_text().replace("/etc/os-release", str(programs.parent / "os-release"))
+    text = INSTALL_SCRIPT.read_text().replace(
+        "/etc/os-release", str(programs.parent / "os-release")
+    )
     assert POLICY in text
     script.write_text(text.replace(POLICY, str(programs.parent / "policy")))
     done = subprocess.run(
@@ -106,7 +108,7 @@ def test_without_root_and_sudo_the_packages_are_named(programs: Path, tmp_path: 
     (programs / "sudo").unlink()
     add(programs, "dpkg", "")  # the script calls it on a derivative of Debian
     done = subprocess.run(
-        ["/bin/sh", str(INSTALL), "nftables"],
+        ["/bin/sh", str(INSTALL_SCRIPT), "nftables"],
         env={"PATH": str(programs)},
         capture_output=True,
         text=True,
@@ -127,7 +129,7 @@ def test_without_root_and_sudo_the_packages_are_named(programs: Path, tmp_path: 
 )
 def test_other_systems_are_refused_with_the_way_out(tmp_path: Path, about: str, name: str) -> None:
     (tmp_path / "os-release").write_text(about)
-    text = INSTALL.read_text()
+    text = INSTALL_SCRIPT.read_text()
     assert "/etc/os-release" in text
     script = text.replace("/etc/os-release", str(tmp_path / "os-release"))
     argv = ["/bin/sh", "-c", script, "sh", "nftables"]
@@ -158,7 +160,7 @@ def test_the_other_arping_is_not_removed(programs):
 @pytest.mark.parametrize("status", [0, 100])
 def test_during_setup_apt_is_shown_only_if_it_fails(programs, tmp_path, status):
     add(programs, "sudo", f'case "$*" in *" install "*) echo Unpacking; exit {status} ;; esac\n')
-    log, step = tmp_path / "setup.log", INSTALL.parents[2] / "install/step"
+    log, step = tmp_path / "setup.log", INSTALL_SCRIPT.parents[2] / "install/step"
     log.touch()
     done, _ = install(programs, *"abcde", SETUP_STEP=str(step), SETUP_LOG=str(log))
     assert done.stdout.rstrip(" .\n") == "setup: installing Debian packages: a b c and 2 more"

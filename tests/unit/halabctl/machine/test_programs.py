@@ -114,7 +114,7 @@ def packages_for(*needs: str) -> list[str]:
 def test_the_settings_decide_which_packages_a_lab_needs(monkeypatch, setting, needed_by):
     for name, value in setting.items():
         monkeypatch.setenv(name, value)
-    needed = machine_commands._packages(*programs.groups(load()))
+    needed = machine_commands._list_packages(*programs.groups(load()))
     assert needed == packages_for("always", "nodes", *needed_by.split())
 
 

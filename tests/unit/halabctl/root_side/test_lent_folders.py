@@ -64,7 +64,7 @@ def test_a_stopped_lab_has_no_folders(work, settings):
 
 def test_a_report_replaces_a_link_to_a_device(work):
     (work / "report.json").symlink_to("/dev/null")
-    course_commands._write(work / "report.json", "verdicts")
+    course_commands._write_report(work / "report.json", "verdicts")
     assert (work / "report.json").read_text() == "verdicts"
 
 

@@ -125,7 +125,7 @@ class Teacher:
 def teacher(tmp_path, monkeypatch):
     made = Teacher(tmp_path)
     monkeypatch.setattr(pool, "grade_all", made.grade_all)
-    monkeypatch.setattr(class_commands, "as_root", lambda: None)
+    monkeypatch.setattr(class_commands, "become_root", lambda: None)
     monkeypatch.setattr(job, "digest_course", lambda: "")
     return made
 
@@ -438,7 +438,7 @@ def test_such_a_roster_stops_the_command_before_any_lab(teacher):
 
 
 def test_the_preview_needs_no_root_writes_nothing_and_names_everybody(teacher, monkeypatch):
-    monkeypatch.setattr(class_commands, "as_root", None)
+    monkeypatch.setattr(class_commands, "become_root", None)
     files = download(LAYOUTS["canvas, late and again"], PEOPLE[:2])
     lines = teacher.run(files, ROSTER, "--dry-run", "--json").stdout.splitlines()
     anna, _, eva = map(json.loads, lines)

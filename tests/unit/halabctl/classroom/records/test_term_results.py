@@ -171,7 +171,7 @@ class Term:
 def term(tmp_path, monkeypatch):
     made = Term(tmp_path)
     monkeypatch.setattr(pool, "grade_all", made.grade_all)
-    monkeypatch.setattr(class_commands, "as_root", lambda: None)
+    monkeypatch.setattr(class_commands, "become_root", lambda: None)
     monkeypatch.setattr(job, "digest_course", lambda: "first")
     monkeypatch.setattr(job, "_digest_conditions", lambda: "first")
     return made
