@@ -113,7 +113,7 @@ def _hurry_return(watch: Watch[MachinesBefore]) -> bool:
     lost = list_power_losses(watch)
     peers = [node for node in watch.lab if node.name not in lost]
     for node in map(watch.lab.node, lost):
-        if peers and node.placed and not node.runs("corosync") and node.runs("sshd"):
+        if peers and node.has_address and not node.runs("corosync") and node.runs("sshd"):
             node.close()  # the power cut has left its SSH connection hanging
             boot_delay.release(node, peers[0])
     return _has_returned(watch)

@@ -162,7 +162,7 @@ class Site:
         """Wait for a booting node, and return who serves then; None if the node does not return."""
         started = time.monotonic()
         progress_events.report_step(f"{booting.name} has power again")
-        if not wait_for(lambda: booting.placed and booting.answers, "boot", every=FAST_POLL):
+        if not wait_for(lambda: booting.has_address and booting.answers, "boot", every=FAST_POLL):
             return None
         if self._await_equal_sleeps(booting):
             with suppress(HalabError):

@@ -58,7 +58,7 @@ def is_all_ready(lab: Lab) -> bool:
 
 def is_back(node: Node, peer: Node) -> bool:
     """Tell whether a fenced node has returned, and all nodes are ready."""
-    if not (node.placed and node.answers):
+    if not (node.has_address and node.answers):
         return False
     boot_delay.release_and_await_boot(node, peer)
     return is_all_ready(node.lab)

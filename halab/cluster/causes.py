@@ -54,7 +54,7 @@ class Cause:
     attribute: str = ""
 
 
-def causes(cib: Element, right: Callable[[Element], bool]) -> list[Cause]:
+def find_causes(cib: Element, right: Callable[[Element], bool]) -> list[Cause]:
     """Return each setting whose removal alone would make `right(cib)` true.
 
     The answer is empty if no setting alone is to blame. `right` is called in several threads. A
@@ -84,7 +84,7 @@ def advice(cib: Element, right: Callable[[Element], bool]) -> str:
     with suppress(StudentError):
         if cleaned_cib is not cib and right(cleaned_cib):
             return EARLIER_FAILURES
-    culprits = causes(cleaned_cib, right)
+    culprits = find_causes(cleaned_cib, right)
     culprits = [cause for cause in culprits if not cause.name.startswith(SAFEGUARDS)] or culprits
     if not culprits:
         return _advise_on_missing_device(cleaned_cib, right)

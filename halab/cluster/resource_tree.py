@@ -13,7 +13,7 @@ def strip_instance_number(instance: str) -> str:
 
     Pacemaker numbers the instances of a clone, and no id in a CIB has a colon.
 
-    >>> primitive_of("Fencing:0")
+    >>> strip_instance_number("Fencing:0")
     'Fencing'
     """
     return instance.partition(":")[0]

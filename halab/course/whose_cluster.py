@@ -357,7 +357,9 @@ def _find_chapter_on_disks(lab: Lab) -> str:
     if clusters.is_empty(lab):
         return ""
     with suppress(HalabError):
-        nodes = [node for node in lab if node.state == "running" and node.placed and node.answers]
+        nodes = [
+            node for node in lab if node.state == "running" and node.has_address and node.answers
+        ]
         if not nodes:
             return UNKNOWN
         if owner := prerequisites.find_owning_chapter(lab):

@@ -60,7 +60,7 @@ def describe_what_is_down(lab: Lab, bookmark: Bookmark) -> str:
             f"Without power: {', '.join(powered_off)}. Unless the next cells deal with that, click "
             "*Power on* in the live picture."
         )
-    if all(node.state == "running" and node.placed for node in lab):
+    if all(node.state == "running" and node.has_address for node in lab):
         advice = prerequisites.explain_how_to_start(lab, chapters.all_manifests()[bookmark.chapter])
         return f"Your cluster is down. First {advice}." if advice else ""
     return ""

@@ -77,7 +77,7 @@ def _make_box(node: Node, status: Status | None, sight: Sight) -> Box:
                 name for name, nodes in status.resources.items() if node.name in nodes
             ]
             resources = [status.format_label(name, node.name) for name in local_resources]
-    further = node.lab.further_addresses(node)
+    further = node.lab.list_extra_addresses(node)
     return Box(node.name, str(node.address), state, dc, tuple(resources), sight, further)
 
 

@@ -246,7 +246,7 @@ class LabMagics(Magics):
         with ExitStack() as stack:
             shells: list[Shell] = []
             for node in nodes:
-                by_ssh = node.placed and not console
+                by_ssh = node.has_address and not console
                 shells.append(node if by_ssh else stack.enter_context(node.console()))
             with self._begin_try(lab, args, lambda undo: [shell.run(undo) for shell in shells]):
                 if args.exercise and self.last_exercise and self.last_exercise.edits_file:

@@ -128,7 +128,7 @@ def reachable(lab: Lab) -> tuple[Node, ...]:
 
 def is_reachable(node: Node) -> bool:
     """Tell whether a node answers over SSH. It does not wait for one that is off or booting."""
-    return node.state == "running" and bool(node.placed) and node.answers
+    return node.state == "running" and bool(node.has_address) and node.answers
 
 
 def healthy(lab: Lab, among: tuple[Node, ...] | None = None) -> list[Node]:

@@ -139,7 +139,7 @@ def is_idle(watch: Watch) -> bool:
 def is_whole(watch: Watch) -> bool:
     """Tell whether every node sees all nodes online and ready, and the cluster is at rest."""
     lab = watch.lab
-    if not all(node.state == "running" and node.placed for node in lab):
+    if not all(node.state == "running" and node.has_address for node in lab):
         return False
     names = tuple(node.name for node in lab)
     views = lab.each(pacemaker.status).values()

@@ -140,7 +140,7 @@ def _read_views_once(lab: Lab) -> dict[str, View] | None:
 
 def _read_view(node: Node) -> View:
     """Return one node's view. Raises InProgressError, and the errors of a silent node."""
-    if not node.placed and node.runs("sshd"):
+    if not node.has_address and node.runs("sshd"):
         return View()  # sshd starts after the network: this node has booted with a wrong address
     try:
         services = node.run(SERVICES, timeout=20).stdout.split()

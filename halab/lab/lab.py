@@ -176,7 +176,7 @@ class Lab:
             return Sight.UNKNOWN
         return Sight.HELD if str(address or self.virtual_ip) in addresses else Sight.NOT_HELD
 
-    def further_addresses(self, node: Node) -> tuple[str, ...]:
+    def list_extra_addresses(self, node: Node) -> tuple[str, ...]:
         """Return a node's addresses besides its own and the virtual IP, seen from outside."""
         try:
             addresses = node.seen_addresses or {}

@@ -13,7 +13,7 @@ from halab.grading.report import Chapter, Report
 from halabctl import course_digest
 from halabctl.classroom.graders.failed_cells import FailedCell
 from halabctl.classroom.hand_ins.copies import Copy
-from halabctl.root_side.broker.snapshot_cache import IRRELEVANT
+from halabctl.root_side.broker.snapshot_cache import IRRELEVANT_SETTINGS
 from halabctl.root_side.images.root_file_system import Image
 
 
@@ -129,7 +129,7 @@ def digest_course() -> str:
 
 def _digest_conditions() -> str:
     """Return a digest of the labs' settings, of halab, and of our course without its checks."""
-    settings = load().model_dump_json(exclude=set(IRRELEVANT))
+    settings = load().model_dump_json(exclude=set(IRRELEVANT_SETTINGS))
     return short_digest(f"{settings} {course_digest.digest_course(with_checks=False)}")
 
 

@@ -103,7 +103,7 @@ class Request:
         if self.out is None:
             raise UsageError("the results have no folder", fix="add --out FOLDER, or --dry-run")
         for path in filter(None, [*self.hand_ins, self.out, self.checks]):
-            if student_mounts.visible(path):
+            if student_mounts.is_visible(path):
                 raise UsageError(
                     f"notebooks could read {path}, because they can read the course and the system",
                     fix="use a folder in your home, outside the checkout",
@@ -117,8 +117,8 @@ class Request:
         if load().course and (self.hand_ins or self.again):  # old results must always open
             sandbox.build_edition()
         for path in filter(None, [self.out, self.checks]):
-            place = lent_folders.resolved(path / "file")
-            if any(place.is_relative_to(folder) for folder in lent_folders.recorded()):
+            place = lent_folders.resolve(path / "file")
+            if any(place.is_relative_to(folder) for folder in lent_folders.list_lent()):
                 raise UsageError(
                     f"the notebooks of a running lab can write to {path}",
                     fix="end that lab with `halab stop`, or use another folder",

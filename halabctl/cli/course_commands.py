@@ -90,12 +90,12 @@ def jupyterlab(
         raise UsageError(
             "halab lab cannot run inside the lab host", fix="run it in another terminal"
         )
-    if not address.is_loopback and not container.inside():
+    if not address.is_loopback and not container.is_inside():
         screen.print(
             f"warning: JupyterLab listens on {address}, so other machines can reach it. Anyone who "
             "learns the token in its address can run programs on this machine."
         )
-    folder = lent_folders.resolved(folder)
+    folder = lent_folders.resolve(folder)
     if click.get_current_context().get_parameter_source("folder") is ParameterSource.DEFAULT:
         own_folders.refuse_foreign(folder, "name this one: halab lab work")
     up = build_python_command("halab", "up", "--empty", "--work", str(folder))
@@ -164,7 +164,7 @@ def run(
     Example: halab run --from 03 --to 05
     """
     screen.stderr = as_json
-    results = lent_folders.resolved(results) if results else None
+    results = lent_folders.resolve(results) if results else None
     names: list[str] = []
     is_lab_busy = False
     with suppress(HalabError, OSError):  # the run itself meets these errors, and records them
@@ -181,7 +181,7 @@ def run(
         refuse_wrong_use()
         request = run_command.Request(
             asked=chapter_choice.select_from_options(first, last, listed),
-            notebooks=lent_folders.resolved(notebooks) if notebooks else None,
+            notebooks=lent_folders.resolve(notebooks) if notebooks else None,
             results=results,
             labs=labs,
             as_json=as_json,
@@ -253,7 +253,7 @@ def check(
     names = [resolve_name(name, checked) for name in chapters]
     if more and not more.is_dir():
         raise UsageError(f"--checks: no such folder: {more}", fix="name an existing folder")
-    if more and lent_folders.contain(lent_folders.resolved(more / "test.py")):
+    if more and lent_folders.is_writable_by_notebooks(lent_folders.resolve(more / "test.py")):
         raise UsageError(
             f"--checks: notebooks can write to {more}, and root would run its code",
             fix="keep your checks in a folder that holds no notebooks or results",
@@ -302,8 +302,8 @@ def _refuse_root_only_options(more: Path | None, verbose: bool, evidence: Path |
 
 def _write_report(path: Path, text: str) -> None:
     """Write a file of the report. A link that a notebook put there is replaced, not followed."""
-    if lent_folders.contain(place := lent_folders.resolved(path)):
-        with lent_folders.pinned(place.parent) as folder:
+    if lent_folders.is_writable_by_notebooks(place := lent_folders.resolve(path)):
+        with lent_folders.pin_folder(place.parent) as folder:
             write_text(folder / place.name, text)
     elif path.is_file() or not path.exists():
         write_text(path, text)
@@ -313,8 +313,8 @@ def _write_report(path: Path, text: str) -> None:
 
 def _remove_old_report(path: Path) -> None:
     """Remove the report of an earlier command, which would outlast a failure of this one."""
-    place = lent_folders.resolved(path)
-    with suppress(OSError), as_owner(), lent_folders.pinned(place.parent) as folder:
+    place = lent_folders.resolve(path)
+    with suppress(OSError), as_owner(), lent_folders.pin_folder(place.parent) as folder:
         if stat.S_ISREG((folder / place.name).lstat().st_mode):  # not /dev/stdout
             (folder / place.name).unlink()
 
@@ -324,7 +324,7 @@ def _require_writable(path: Path, taken: dict[Path, Callable]) -> None:
 
     `taken` has the paths that the report's other formats already use.
     """
-    lent_folders.resolved(path)
+    lent_folders.resolve(path)
     if path in taken:
         raise UsageError(f"two forms of the report cannot share {path}", fix="name another FILE")
     if not (path.parent.is_dir() and os.access(path.parent, os.W_OK)):

@@ -143,8 +143,8 @@ def _remove_old_report(folder: Path) -> None:
 
     Raises UsageError if files of these names are not a drill's, such as the page of a run.
     """
-    place = lent_folders.resolved(folder.absolute() / drill_report.JSON).parent
-    with suppress(FileNotFoundError, PermissionError), lent_folders.pinned(place) as pinned:
+    place = lent_folders.resolve(folder.absolute() / drill_report.JSON).parent
+    with suppress(FileNotFoundError, PermissionError), lent_folders.pin_folder(place) as pinned:
         present = [name for name in drill_report.FILES if (pinned / name).exists()]
         if present and drill_report.JSON not in present:
             raise UsageError(f"{folder / present[0]} is not a drill's", fix="name another folder")

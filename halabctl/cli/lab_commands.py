@@ -77,7 +77,7 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
         with host.locked(announce_wait):
             start_host(host, agreed=agreed)
             own_folders.lend(
-                host, list_course_folders(), [lent_folders.resolved(work)] if work else []
+                host, list_course_folders(), [lent_folders.resolve(work)] if work else []
             )
             return _resume_inside(host) if empty else run_inside(host, "up")
     is_complete = False

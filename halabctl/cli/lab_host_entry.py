@@ -37,7 +37,7 @@ from halabctl.machine import doctor
 from halabctl.migrations import labs
 from halabctl.root_side import ending, inherited, inotify, system_host
 from halabctl.root_side.broker import snapshot_cache
-from halabctl.root_side.engines.selection import engine_for
+from halabctl.root_side.engines.selection import make_engine
 from halabctl.root_side.images import mirror_access, package_requests
 from halabctl.root_side.images.machine_disk import MachineImage
 from halabctl.root_side.images.root_file_system import Image
@@ -329,8 +329,8 @@ def _require_inotify(host: Host) -> None:
     """Raise MachineLacks if other labs leave too few inotify instances for one more."""
     settings = host.settings
     starts = settings.capabilities.shares_kernel and not (host.process or host.nodes_outlive_it)
-    if starts and not inotify.room_for(settings.nodes):
-        raise inotify.exhausted(f"lab {settings.name}")
+    if starts and not inotify.has_room_for(settings.nodes):
+        raise inotify.make_exhausted_error(f"lab {settings.name}")
 
 
 def _can_resume(host: Host) -> bool:
@@ -369,7 +369,7 @@ def _prepare_images(host: Host, image: Image) -> dict[str, object]:
     doctor.require_memory(settings)
     facts = {} if settings.capabilities.private_host else system_host.admit(settings)
     build_image(image)
-    facts |= engine_for(host).prepare(image, build_image)
+    facts |= make_engine(host).prepare(image, build_image)
     doctor.require_memory(settings)  # An emulated machine needs more, and now we know which it is.
     if "accel" in facts:
         screen.print(

@@ -30,7 +30,7 @@ from halabctl.cli.lab_host_entry import become_root, build_image, make_printer, 
 from halabctl.machine import programs, uninstalling
 from halabctl.machine.doctor import examine, require_for_image
 from halabctl.migrations import kernel
-from halabctl.root_side.engines.selection import engine_for
+from halabctl.root_side.engines.selection import make_engine
 from halabctl.root_side.images import archive, chapter_packages
 from halabctl.root_side.images.root_file_system import Image
 from halabctl.root_side.package_server import OWN
@@ -159,7 +159,7 @@ def image(
         ]
     become_root()
     screen.stderr = as_json
-    engine = engine_for(Host(golden.settings))
+    engine = make_engine(Host(golden.settings))
     with readable_umask():
         if source:
             archive.load(golden, source, make_printer())

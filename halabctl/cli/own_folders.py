@@ -53,7 +53,7 @@ def refuse_foreign(folder: Path, fix: str) -> None:
     """Raise UsageError if this folder has files of somebody else, and the user has not lent it."""
     if IN_CHECKOUT or not folder.is_dir() or folder.is_mount() or is_made_by_halab(folder):
         return
-    if any(folder.iterdir()) and folder not in lent_folders.recorded():
+    if any(folder.iterdir()) and folder not in lent_folders.list_lent():
         message = f"{folder} has files that halab did not make, and notebooks could change them"
         raise UsageError(message, fix=f"run halab in another folder, or {fix}")
 

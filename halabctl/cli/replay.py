@@ -82,7 +82,7 @@ def _connect_to_service() -> Iterator[socket.socket]:
     our_end, service_end = socket.socketpair()
     # The service stops when our end closes. Its own process group keeps Ctrl-C from interrupting
     # it a second time.
-    command = [*sudo, *replays.command(host.settings)]
+    command = [*sudo, *replays.build_command(host.settings)]
     with open(service_end.detach(), "rb") as streams:
         process = subprocess.Popen(command, stdin=streams, stdout=streams, process_group=0)
     try:

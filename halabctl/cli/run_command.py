@@ -156,7 +156,7 @@ def _run_from_machine(lab: Lab, request: Request, names: list[str]) -> int:
     refuse_if_lab_is_held(host.paths)
     _print_left_out(lab, request.asked, names)
     with lock_or_refuse(saved_clusters.branches_lock(host.paths), "a run"):
-        folder = lent_folders.resolved(request.folder or _make_run_folder())
+        folder = lent_folders.resolve(request.folder or _make_run_folder())
         run = SideBySide(host, schedule, folder, request.notebooks)
         return _execute_and_report(run, host, as_json=request.as_json)
 
@@ -198,7 +198,7 @@ def _start_host(request: Request) -> tuple[Host, list[str]]:
 def _make_results_folder(results: Path) -> None:
     """Make the folder for the results. Raises UsageError."""
     try:
-        with as_owner(), lent_folders.opened(results, make=True):
+        with as_owner(), lent_folders.open_folder(results, make=True):
             pass
     except OSError as error:
         message = f"--results: cannot make {results}: {error.strerror}"

@@ -44,7 +44,7 @@ def prepare(results: Path | None, started: str | None, names: list[str]) -> Iter
             run.folder = _make_folder()
             sys.argv = [*argv, "--started", run.folder.name]
         if not started:
-            with lent_folders.pinned(_resolve_folder(run.folder, results), make=True) as pinned:
+            with lent_folders.pin_folder(_resolve_folder(run.folder, results), make=True) as pinned:
                 _remove_old_results(pinned, names)
             folders.point_latest(run.folder, RUNS)
     failure = ""
@@ -66,7 +66,7 @@ def prepare(results: Path | None, started: str | None, names: list[str]) -> Iter
             with (
                 suppress(OSError, ValueError, HalabError),
                 as_owner(),
-                lent_folders.pinned(_resolve_folder(run.folder, results)) as pinned,
+                lent_folders.pin_folder(_resolve_folder(run.folder, results)) as pinned,
             ):
                 _write_error(pinned, names, failure)
 

@@ -191,7 +191,7 @@ class SideBySide:
     @contextmanager
     def _open_results_folder(self) -> Iterator[Path]:
         """Yield the run's folder, as its owner, and safe from a notebook that makes it a link."""
-        with as_owner(), lent_folders.pinned(self.folder) as folder:
+        with as_owner(), lent_folders.pin_folder(self.folder) as folder:
             yield folder
 
     def _forget_earlier_results(self) -> None:
@@ -217,7 +217,10 @@ class SideBySide:
         with self._open_results_folder() as results:
             for name in branch.names:
                 for file in (f"{name}.ipynb", f"{name}.error"):
-                    with suppress(FileNotFoundError), lent_folders.pinned(folder) as part_folder:
+                    with (
+                        suppress(FileNotFoundError),
+                        lent_folders.pin_folder(folder) as part_folder,
+                    ):
                         (part_folder / file).rename(results / file)
             remove_tree(results / folder.name)
 

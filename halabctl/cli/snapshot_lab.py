@@ -23,7 +23,7 @@ def fill_cache(host: Host, chapter: str) -> None:
     if not earlier_notebooks or not host.settings.capabilities.private_host:
         return
     name = snapshots.make_name(earlier_notebooks)
-    if name in snapshot_cache.names(host) or (host.paths.snapshots / name).exists():
+    if name in snapshot_cache.list_names(host) or (host.paths.snapshots / name).exists():
         return
     has_older_image = host.record.image != str(Image(host.settings).folder)
     if (

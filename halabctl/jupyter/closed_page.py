@@ -15,7 +15,7 @@ from halab.core.template import render
 from halab.core.timeouts import seconds
 from halab.lab.lab import get_current_lab
 from halabctl.root_side import container
-from halabctl.root_side.broker.listener import peer
+from halabctl.root_side.broker.listener import read_peer_credentials
 
 
 def explanation(folder: Path) -> list[str]:
@@ -27,7 +27,7 @@ def explanation(folder: Path) -> list[str]:
         'To go on, run the command that opened JupyterLab again, for example "make lab", and open '
         "the address that it prints. Use another terminal, or first press Ctrl-C in the old one."
     )
-    if container.ends_with_us():
+    if container.is_tied_to_this_process():
         how = (
             "To go on, press Ctrl-C in the terminal where you started the container. Then start it "
             "again, and open the address that it prints."
@@ -43,13 +43,13 @@ async def _until_replaced(relay: asyncio.Server, offered: Callable[[], None]) ->
     replaced = asyncio.Event()
 
     def asked(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        if peer(writer.get_extra_info("socket"))[1] in (0, os.getuid()):
+        if read_peer_credentials(writer.get_extra_info("socket"))[1] in (0, os.getuid()):
             relay.close()
             replaced.set()
         writer.close()
 
     offer = None
-    if not container.ends_with_us():  # or the new JupyterLab would end with this process
+    if not container.is_tied_to_this_process():  # or the new JupyterLab would end with this process
         with suppress(OSError):  # a page on another address has the same port
             offer = await asyncio.start_unix_server(asked, _name(relay.sockets[0].getsockname()[1]))
     try:

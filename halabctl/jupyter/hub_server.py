@@ -80,7 +80,7 @@ def _serve(user: pwd.struct_passwd, hub: dict[str, str], url: str, port: socket.
     hub_account.record_token(host, token)
     settings = host.settings
     if memory := os.environ.get("MEM_LIMIT"):
-        cgroups.limit(settings.name, replace(compute_limits(settings), memory=int(memory)))
+        cgroups.apply_limits(settings.name, replace(compute_limits(settings), memory=int(memory)))
     with TemporaryDirectory(prefix="halab-hub-") as private, ExitStack() as stack:
         os.chmod(private, 0o711)  # it stays root's, and the socket in it will be the user's
         path = Path(private, "jupyterlab")

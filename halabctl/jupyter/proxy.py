@@ -30,7 +30,7 @@ from halab.core.timeouts import eventually
 from halab.lab.lab import get_current_lab
 from halabctl.jupyter import closed_page
 from halabctl.root_side import container
-from halabctl.root_side.broker.listener import peer
+from halabctl.root_side.broker.listener import read_peer_credentials
 from halabctl.root_side.isolation import cgroups
 
 #: In the folder of sockets: where Jupyter listens, and the file with the address of its page.
@@ -115,7 +115,7 @@ def open_jupyterlab(
             fix="run `halab status`, then `halab lab` again",
         )
     if code == 0 and not hub and host.process:
-        if container.ends_with_us():
+        if container.is_tied_to_this_process():
             line("JupyterLab is closed; the container ends, and its volume keeps the lab")
         elif "microsoft" in os.uname().release:
             line("JupyterLab is closed; WSL stops the lab when it is idle, but your nodes are kept")
@@ -261,7 +261,7 @@ class _Server:
             writer.close()
             return
         # A notebook could put a link to another program's socket there.
-        process, user = peer(to_server.get_extra_info("socket"))
+        process, user = read_peer_credentials(to_server.get_extra_info("socket"))
         if user != self.user or not self._in_this_lab(process):
             to_server.close()
             writer.close()
@@ -312,7 +312,7 @@ def _announce(page: str, line: Callable[[str], None], browser: bool) -> None:
     if not ADDRESS.fullmatch(page):
         raise LabError("JupyterLab gives no address of its own", fix="halab lab")
     line(f"JupyterLab is open at\n    {page}")
-    if container.ends_with_us():
+    if container.is_tied_to_this_process():
         line("Ctrl-C here closes it, and ends the container. Its volume keeps the lab.")
     else:
         line("Ctrl-C here closes it; the lab keeps running. `halab stop` stops it.")

@@ -150,12 +150,12 @@ def _kernel(settings: Settings) -> Iterator[Finding]:
     else:
         layout = "none"
     yield Finding("cgroups", layout != "none", layout, "mount the cgroup file systems")
-    yield from map(_allowed, permissions.for_every_lab())
+    yield from map(_allowed, permissions.check_for_every_lab())
     if settings.capabilities.shares_kernel:
         yield from _containers()
-        fit = inotify.labs(settings.nodes)
-        yield Finding("inotify instances", fit > 0, f"enough for {fit} labs", inotify.RAISE)
-        yield from map(_allowed, permissions.for_containers(settings.cache, settings.state))
+        fit = inotify.count_fitting_labs(settings.nodes)
+        yield Finding("inotify instances", fit > 0, f"enough for {fit} labs", inotify.RAISE_COMMAND)
+        yield from map(_allowed, permissions.check_for_containers(settings.cache, settings.state))
     if settings.capabilities.boots_kernel:
         tun = Path("/dev/net/tun")
         seen = "there" if tun.exists() else "not there"
@@ -198,7 +198,7 @@ def _faults(settings: Settings) -> Iterator[Finding]:
     """What only the network faults of chapter 06 need. Only root can try it."""
     bridge = settings.capabilities.owns_network and settings.bridge_type == "linux"
     if bridge and os.geteuid() == 0:
-        yield from map(_allowed, permissions.for_network_faults())
+        yield from map(_allowed, permissions.check_for_network_faults())
 
 
 def _newer_kernel() -> str:
@@ -239,7 +239,7 @@ def _emulated(settings: Settings) -> bool:
         return settings.accel == "tcg"
     image = Image(settings)
     if image.built:
-        known = accelerator.remembered(settings, MachineImage(image).folder / "vmlinuz")
+        known = accelerator.read_cached_answer(settings, MachineImage(image).folder / "vmlinuz")
         if known:
             return known.accel == "tcg"
     return not accelerator.KVM.exists()
@@ -282,11 +282,11 @@ def _image(settings: Settings) -> Iterator[Finding]:
 
 def _accelerator(settings: Settings, disk: MachineImage) -> Finding:
     """What `halab up` found out about KVM. It is not tried here, because that needs root."""
-    found = accelerator.remembered(settings, disk.folder / "vmlinuz")
+    found = accelerator.read_cached_answer(settings, disk.folder / "vmlinuz")
     works = settings.accel != "kvm" or found is None or found.accel == "kvm"
     seen = str(found or "not tried yet; `halab up` tries it")
     if found and found.accel == "tcg":
-        seen += f"; {accelerator.AGAIN}"
+        seen += f"; {accelerator.RETRY_ADVICE}"
     if settings.accel == "tcg":
         seen += ", set to tcg"
     fix = "set accel = auto; halab then emulates the machines"

@@ -1,4 +1,4 @@
-"""The container of Docker or Podman that halab itself may run in."""
+"""Find out whether halab itself runs in a container of Docker or Podman."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -11,14 +11,14 @@ MARKS = (Path("/.dockerenv"), Path("/run/.containerenv"))
 INITS = ("tini", "tini-static", "docker-init", "podman-init", "catatonit", "dumb-init")
 
 
-def inside() -> bool:
-    """Does this process run in a container of Docker or Podman?"""
+def is_inside() -> bool:
+    """Tell whether this process runs in a container of Docker or Podman."""
     return any(mark.exists() for mark in MARKS)
 
 
-def ends_with_us() -> bool:
-    """Does the container end with this process, as it does for the command of `docker run`?"""
-    return inside() and _is_main_command()
+def is_tied_to_this_process() -> bool:
+    """Tell whether the container ends with this process, as with the command of `docker run`."""
+    return is_inside() and _is_main_command()
 
 
 def _is_main_command() -> bool:

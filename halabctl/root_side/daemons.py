@@ -57,7 +57,7 @@ OUTSIDE = ("ip", "netns", "exec", "outside")
 #: The schema of Open vSwitch's database.
 SCHEMA = "/usr/share/openvswitch/vswitch.ovsschema"
 #: Seconds in which a small server listens. The command that starts the lab waits longer.
-_LISTENS = 40
+_LISTEN_TIMEOUT = 40
 
 
 class Daemons:
@@ -79,15 +79,15 @@ class Daemons:
         (etc / "qemu.conf").write_text(QEMU_CONF)
         (etc / "lxc.conf").write_text('security_driver = "none"\n')
         if driver == "qemu":
-            _kvm(accel == "kvm")
-            _account("libvirt-qemu", BASE)
-        _account("halab-student", STUDENTS.outside)
+            _replace_kvm_device(accel == "kvm")
+            _add_account("libvirt-qemu", BASE)
+        _add_account("halab-student", STUDENTS.outside)
         self.spawn("virtlogd", "virtlogd")
         if driver == "qemu":  # no machine starts without it
             logger = Client(Path("/run/libvirt/virtlogd-sock"))
             eventually(lambda: logger.answers, within="boot", every=0.02, what="virtlogd answers")
 
-    def libvirtd(self) -> None:
+    def start_libvirtd(self) -> None:
         """Start libvirtd, and wait until it answers. Raises DeadlinePassed."""
         # Only the driver that this lab uses: libvirtd ends when any one that it loads cannot start.
         capabilities = self.settings.capabilities
@@ -99,23 +99,25 @@ class Daemons:
             libraries = Path("/usr/lib", sysconfig.get_config_var("MULTIARCH"))
             link.symlink_to(libraries / "libvirt" / "connection-driver" / link.name)
         self.spawn("libvirtd", "env", f"LIBVIRT_DRIVER_DIR={drivers}", "libvirtd")
-        self._until("libvirtd answers", "virsh", "--connect", uri, "version")
+        self._wait_for_command("libvirtd answers", "virsh", "--connect", uri, "version")
 
-    def openvswitch(self) -> None:
+    def start_openvswitch(self) -> None:
         """Start Open vSwitch's two daemons, and wait until they answer (ovsdb-server(1)).
 
         They run on the student's side, as root of the lab's network. An existing database is kept.
         Raises DeadlinePassed.
         """
-        sockets, folder = student_namespaces.SWITCH
+        sockets, folder = student_namespaces.SWITCH_FOLDERS
         database = folder / "conf.db"
         if not database.exists():
-            create = student_namespaces.command("ovsdb-tool", "create", str(database), SCHEMA)
+            create = student_namespaces.build_command("ovsdb-tool", "create", str(database), SCHEMA)
             subprocess.run(create, check=True)
         remote = f"--remote=punix:{sockets}/db.sock"
-        server = student_namespaces.command("ovsdb-server", remote, "--pidfile", str(database))
+        server = student_namespaces.build_command(
+            "ovsdb-server", remote, "--pidfile", str(database)
+        )
         self.spawn("ovsdb", *server)
-        self._until("Open vSwitch's database answers", "ovs-vsctl", "--no-wait", "init")
+        self._wait_for_command("Open vSwitch's database answers", "ovs-vsctl", "--no-wait", "init")
         # A sender leaves checksums to its network card. Without the kernel's datapath, the switch
         # is that card and must compute them.
         subprocess.run(
@@ -129,10 +131,10 @@ class Daemons:
             ],
             check=True,
         )
-        self.spawn("vswitchd", *student_namespaces.command("ovs-vswitchd", "--pidfile"))
-        self._until("Open vSwitch answers", "ovs-appctl", "version")
+        self.spawn("vswitchd", *student_namespaces.build_command("ovs-vswitchd", "--pidfile"))
+        self._wait_for_command("Open vSwitch answers", "ovs-appctl", "version")
 
-    def broker(self, paths: LabPaths) -> None:
+    def start_broker(self, paths: LabPaths) -> None:
         """Start the lab's broker. Notebooks reach it when `open_to_notebooks` returns."""
         # An interrupted repair may have left one. A second broker would take its socket away.
         if not Client(paths.starting_broker).answers:
@@ -152,7 +154,7 @@ class Daemons:
         )
         starting.rename(paths.broker)
 
-    def outside(self) -> None:
+    def start_outside(self) -> None:
         """Start the servers of the outside world, and wait for them. Raises DeadlinePassed."""
         options = [str(self.settings.outside_address)]
         if self.settings.uplink:
@@ -161,9 +163,9 @@ class Daemons:
             "outside", *OUTSIDE, *build_python_command("halabctl.root_side.outside_world", *options)
         )
         for port in (80, 53):
-            self._until_listening("outside", f"{options[0]}:{port}", *OUTSIDE)
+            self._wait_for_port("outside", f"{options[0]}:{port}", *OUTSIDE)
 
-    def packages(self, image: str, address: object = "0.0.0.0") -> None:
+    def start_packages(self, image: str, address: object = "0.0.0.0") -> None:
         """Serve the packages of an image on `address`, which need not exist yet; default: all.
 
         Returns when the server listens. Raises DeadlinePassed.
@@ -174,9 +176,9 @@ class Daemons:
             str(saved_clusters.grading_lab_mark(self.settings.paths)),
         )
         self.spawn("packages", *build_python_command("halabctl.root_side.package_server", *options))
-        self._until_listening("packages", f"{address}:80")
+        self._wait_for_port("packages", f"{address}:80")
 
-    def uplink(self, machine: int) -> None:
+    def start_uplink(self, machine: int) -> None:
         """Give the outside world a way to the Internet.
 
         It leads through a program in the machine's own network, whose descriptor is `machine`.
@@ -214,17 +216,18 @@ class Daemons:
                 pass_fds=inherits,
             )
 
-    def _until_listening(self, name: str, where: str, *network: str) -> None:
-        """Wait for a daemon's TCP port, `ADDRESS:PORT`. `network` is the way into its network."""
+    def _wait_for_port(self, name: str, where: str, *network: str) -> None:
+        """Wait for a TCP port, `ADDRESS:PORT`. `network` is a prefix that enters its network."""
         eventually(
             lambda: run_here(*network, "ss", "-Hltn", f"src {where}", timeout=seconds(10)).stdout,
-            within=_LISTENS,
+            within=_LISTEN_TIMEOUT,
             every=0.02,
             retry=(DeadlinePassed,),
             what=f"a server listens on {where} (see {self.logs / name}.log)",
         )
 
-    def _until(self, what: str, *argv: str) -> None:
+    def _wait_for_command(self, what: str, *argv: str) -> None:
+        """Repeat a command until it succeeds. `what` names that state in an error."""
         # The first answer may take long: libvirt first probes QEMU, and the machine may be busy.
         eventually(
             lambda: run_here(*argv, timeout=seconds(10)).ok,
@@ -235,24 +238,24 @@ class Daemons:
         )
 
 
-def _kvm(usable: bool) -> None:
+def _replace_kvm_device(is_usable: bool) -> None:
     """Give the lab host a /dev/kvm of its own: one that QEMU may open, or an empty file.
 
     When libvirt could open it and QEMU could not, libvirt would probe QEMU anew at every start of a
     machine, for many seconds.
     """
-    device, own = Path("/dev/kvm"), Path("/run/halab/kvm")
+    device, private_device = Path("/dev/kvm"), Path("/run/halab/kvm")
     if device.exists():
-        if usable:
-            os.mknod(own, 0o600 | stat.S_IFCHR, device.stat().st_rdev)
-            os.chown(own, BASE, BASE)
+        if is_usable:
+            os.mknod(private_device, 0o600 | stat.S_IFCHR, device.stat().st_rdev)
+            os.chown(private_device, BASE, BASE)
         else:
-            own.touch()
-            own.chmod(0)
-        subprocess.run(["mount", "--bind", str(own), str(device)], check=True)
+            private_device.touch()
+            private_device.chmod(0)
+        subprocess.run(["mount", "--bind", str(private_device), str(device)], check=True)
 
 
-def _account(name: str, number: int) -> None:
+def _add_account(name: str, number: int) -> None:
     """Make a user and a group of this name that only the lab host knows.
 
     libvirt looks up every user that connects. Its QEMU driver also looks its own up, whatever its

@@ -10,19 +10,19 @@ from halabctl.root_side.isolation import cgroups
 def end(host: Host) -> None:
     """Kill the lab host, and with it everything in it. Needs root; safe when there is none."""
     eventually(
-        lambda: _kill(host),
+        lambda: _kill_holders(host),
         within=15,
         every=0.02,
         what=f"the first process of lab {host.settings.name} has ended",
     )
 
 
-def _kill(host: Host) -> bool:
-    """Kill what holds the namespaces; True when nothing does."""
-    living = host.holders()
-    for process in living:
+def _kill_holders(host: Host) -> bool:
+    """Kill the processes that hold the namespaces, and return True if there were none."""
+    holders = host.holders()
+    for process in holders:
         process.kill()
-    return not living
+    return not holders
 
 
 def remove(host: Host) -> None:
@@ -43,13 +43,14 @@ def stop(host: Host) -> None:
     """End the lab host, and remove all of it but its folder. Needs root; safe to repeat."""
     end(host)
     eventually(
-        lambda: _no_cgroups(host),
+        lambda: _try_remove_cgroups(host),
         within=15,
         what=f"the cgroup folders of lab {host.settings.name} removed",
     )
 
 
-def _no_cgroups(host: Host) -> bool:
+def _try_remove_cgroups(host: Host) -> bool:
+    """Try to remove the lab's cgroups, and return whether that worked."""
     try:
         cgroups.remove(host.settings.name)
     except OSError:

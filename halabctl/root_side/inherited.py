@@ -1,4 +1,4 @@
-"""What a process inherits from its caller, and what a lab sets instead (execve(2)).
+"""Reset the limits, signals and locale that a lab host would inherit from its caller.
 
 Shells, sudo, CI and container engines all hand down other limits, signals and locales. Open
 descriptors need nothing here: `subprocess` closes them when it starts the lab host.
@@ -16,7 +16,10 @@ UNLIMITED = 2**63 - 1
 
 
 class Limit(NamedTuple):
-    """A resource limit of a lab. `name` is that of prlimit(1) and of `docker run --ulimit`."""
+    """A resource limit of a lab. `name` is that of prlimit(1) and of `docker run --ulimit`.
+
+    The caller's hard limit must be `least` or more. `soft` and `hard` are the values that we set.
+    """
 
     name: str
     least: int = 0
@@ -48,9 +51,9 @@ LIMITS = {
 def require_limits() -> None:
     """Raise MachineLacks if a hard limit of this process is too low for a lab host."""
     low = [
-        f"{limit.name} is {_hard(kind)}, but must be at least {limit.least}"
+        f"{limit.name} is {_get_hard_limit(kind)}, but must be at least {limit.least}"
         for kind, limit in LIMITS.items()
-        if _hard(kind) < limit.least
+        if _get_hard_limit(kind) < limit.least
     ]
     if low:
         raise MachineLacks(
@@ -63,7 +66,7 @@ def require_limits() -> None:
 def set_limits() -> None:
     """Give this process the limits of a lab, as far as its hard limits allow."""
     for kind, limit in LIMITS.items():
-        hard = min(limit.hard, _hard(kind))
+        hard = min(limit.hard, _get_hard_limit(kind))
         soft, hard = (
             resource.RLIM_INFINITY if value == UNLIMITED else value
             for value in (min(limit.soft, hard), hard)
@@ -86,6 +89,6 @@ def reset() -> None:
     os.environ["LANG"] = "C.UTF-8"
 
 
-def _hard(kind: int) -> int:
+def _get_hard_limit(kind: int) -> int:
     _, hard = resource.getrlimit(kind)
     return UNLIMITED if hard == resource.RLIM_INFINITY else hard

@@ -14,18 +14,18 @@ LIMIT = Path("/proc/sys/fs/inotify/max_user_instances")
 PER_NODE = 6
 #: What labs leave to the machine's own services, which fail to start without an instance.
 RESERVE = 16
-RAISE = "sysctl -w fs.inotify.max_user_instances=1024"
-#: Nodes start side by side, and one must not count what another takes only to count.
+RAISE_COMMAND = "sysctl -w fs.inotify.max_user_instances=1024"
+#: Nodes start in parallel, and two counts at once would take each other's free instances.
 _counting = Lock()
 
 
-def labs(nodes: int) -> int:
-    """How many labs with so many containers fit."""
+def count_fitting_labs(nodes: int) -> int:
+    """Return how many labs with this number of containers fit under the limit."""
     return max(int(LIMIT.read_text()) - RESERVE, 0) // (PER_NODE * nodes)
 
 
-def room_for(nodes: int) -> bool:
-    """True if so many more containers fit now, besides the reserve. Needs root.
+def has_room_for(nodes: int) -> bool:
+    """Tell whether so many more containers fit now, besides the reserve. Needs root.
 
     The kernel does not say how many instances are in use, so this takes them for a moment.
     """
@@ -39,11 +39,11 @@ def room_for(nodes: int) -> bool:
     return True
 
 
-def exhausted(what: str) -> MachineLacks:
-    """The error for a lab or a node that has no room."""
+def make_exhausted_error(what: str) -> MachineLacks:
+    """Return the error for a lab or a node that cannot get enough instances."""
     return MachineLacks(
         f"too few inotify instances are free to start {what}: each node needs {PER_NODE}, "
         f"{RESERVE} must stay free for this machine, "
         f"and all labs share a limit of {int(LIMIT.read_text())}",
-        fix=f"stop another lab, or run this as root on the machine: {RAISE}",
+        fix=f"stop another lab, or run this as root on the machine: {RAISE_COMMAND}",
     )

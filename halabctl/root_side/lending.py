@@ -27,19 +27,19 @@ def share(host: Host, *folders: Path) -> None:
         for folder in folders:
             _refuse_to_lend(folder)
             _refuse_course(folder, host.record)
-        lent_folders.note(host.paths, folders)
+        lent_folders.record_lent(host.paths, folders)
         command = build_python_command(
             "halabctl.root_side.isolation.student_mounts", str(host.folder), host.student_mounts
         )
-        done = run_here(*command, *map(str, folders), timeout=seconds("daemon"), where="host")
-        if not done.ok:
-            raise LabError(done.stderr.strip())
+        result = run_here(*command, *map(str, folders), timeout=seconds("daemon"), where="host")
+        if not result.ok:
+            raise LabError(result.stderr.strip())
 
 
 def _refuse_course(folder: Path, record: HostRecord) -> None:
     """Raise UsageError if notebooks could change a teacher's checks, which root runs."""
-    if named := record.settings.get("course"):
-        course, folder = Path(named).resolve(), folder.resolve()
+    if setting := record.settings.get("course"):
+        course, folder = Path(setting).resolve(), folder.resolve()
         if course.is_relative_to(folder) or folder.is_relative_to(course):
             message = f"{folder} overlaps with the folder of the course, {course}"
             raise UsageError(message, fix="use a folder for notebooks only, such as `work`")
@@ -51,12 +51,12 @@ def _refuse_to_lend(folder: Path) -> None:
     Also for a link, which `student_mounts` would not follow.
     """
     home = Path(get_calling_user().pw_dir)
-    for kept, what in (
+    for protected, what in (
         *((code, "halab") for code in CODE),
         (Path(sys.prefix), "halab's Python"),
         (home, "your home"),
     ):
-        if Path(os.path.realpath(kept)).is_relative_to(os.path.realpath(folder)):
+        if Path(os.path.realpath(protected)).is_relative_to(os.path.realpath(folder)):
             message = f"notebooks may write to their folder, and {folder} contains {what}"
             raise UsageError(message, fix="use a folder for notebooks only, such as `work`")
     if any(Path(os.path.realpath(folder)).is_relative_to(code.resolve()) for code in CODE):

@@ -1,4 +1,4 @@
-"""Paths in the folders that notebooks can write to, for code that runs outside the student's side.
+"""Safe paths for root in the folders that notebooks can write to.
 
 A notebook can replace any part of such a path by a link, at any moment. So we first resolve the
 path that a user typed, and from then on we follow no link at all.
@@ -19,89 +19,89 @@ from halab.core.settings import load
 RECORD = "lent.json"
 
 
-def note(paths: LabPaths, folders: Iterable[Path]) -> None:
+def record_lent(paths: LabPaths, folders: Iterable[Path]) -> None:
     """Record that this lab's notebooks can write to these folders. Needs root."""
-    write_record(paths.records / RECORD, sorted({*_lent_to(paths), *folders}))
+    write_record(paths.records / RECORD, sorted({*_read_lent(paths), *folders}))
 
 
-def _lent_to(paths: LabPaths) -> list[Path]:
+def _read_lent(paths: LabPaths) -> list[Path]:
     with suppress(LabError):  # another user's lab may be closed to us
         return read_record(paths.records / RECORD, list[Path], fix="") or []
     return []
 
 
-def recorded() -> list[Path]:
-    """The folders that the running labs of this machine were lent."""
-    found = []
+def list_lent() -> list[Path]:
+    """Return the folders that were lent to the running labs of this machine."""
+    folders = []
     for paths in map(LabPaths, load().state.glob("*")):
         with suppress(LabError):
             process = read_record(paths.process_record, Process, fix="")
             # A lab host cannot see the processes of the machine.
             if LAB_HOST_MARKER.exists() or (process and process.alive):
-                found += _lent_to(paths)
-    return found
+                folders += _read_lent(paths)
+    return folders
 
 
-def _writable() -> list[Path]:
-    return [*(Path(os.path.realpath(folder)) for folder in WRITABLE), *recorded()]
+def _list_writable() -> list[Path]:
+    return [*(Path(os.path.realpath(folder)) for folder in WRITABLE), *list_lent()]
 
 
-def contain(path: Path) -> bool:
-    """True if notebooks can write to this resolved path."""
-    return any(path.is_relative_to(folder) for folder in _writable())
+def is_writable_by_notebooks(path: Path) -> bool:
+    """Tell whether notebooks can write to this resolved path."""
+    return any(path.is_relative_to(folder) for folder in _list_writable())
 
 
-def resolved(path: Path) -> Path:
-    """The absolute path without `..`, and without a link above its last part.
+def resolve(path: Path) -> Path:
+    """Return the absolute path without `..`, and without a link above its last part.
 
     Raises UsageError for a link that leads out of a folder in which a notebook could have made it.
     """
-    writable, found = _writable(), Path("/")
-    *above, last = path.absolute().parts
-    for name in above:
+    writable, current = _list_writable(), Path("/")
+    *parent_names, last = path.absolute().parts
+    for name in parent_names:
         if name == "..":
-            found = found.parent
+            current = current.parent
             continue
-        target = Path(os.path.realpath(found / name))
+        target = Path(os.path.realpath(current / name))
         for folder in writable:
-            if found.is_relative_to(folder) and not target.is_relative_to(folder):
-                message = f"{found / name} is a link out of {folder}, where notebooks can write"
+            if current.is_relative_to(folder) and not target.is_relative_to(folder):
+                message = f"{current / name} is a link out of {folder}, where notebooks can write"
                 raise UsageError(message, fix=f"if you made this link yourself, name {target}")
-        found = target
-    return found.parent if last == ".." else found / last
+        current = target
+    return current.parent if last == ".." else current / last
 
 
 @contextmanager
-def opened(
+def open_folder(
     folder: Path, *, make: bool = False, owner: tuple[int, int] | None = None
 ) -> Iterator[int]:
-    """Give a descriptor of a resolved folder. Raises OSError, also for a link on the way.
+    """Yield a descriptor of a resolved folder. Raises OSError, also for a link on the way.
 
     `make` makes the missing folders, for the user and group `owner`.
     """
-    above = os.open("/", os.O_PATH)
+    parent = os.open("/", os.O_PATH)
     try:
         for name in folder.parts[1:]:
             if make:
                 with suppress(FileExistsError):
-                    os.mkdir(name, 0o755, dir_fd=above)
+                    os.mkdir(name, 0o755, dir_fd=parent)
                     if owner:
-                        os.chown(name, *owner, dir_fd=above, follow_symlinks=False)
+                        os.chown(name, *owner, dir_fd=parent, follow_symlinks=False)
             try:
-                below = os.open(name, os.O_PATH | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=above)
+                child = os.open(name, os.O_PATH | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
             except OSError as error:
                 raise OSError(error.errno, error.strerror, str(folder)) from None
-            os.close(above)
-            above = below
-        yield above
+            os.close(parent)
+            parent = child
+        yield parent
     finally:
-        os.close(above)
+        os.close(parent)
 
 
 @contextmanager
-def pinned(
+def pin_folder(
     folder: Path, *, make: bool = False, owner: tuple[int, int] | None = None
 ) -> Iterator[Path]:
-    """The same as a path, which leads to this folder whatever happens to its name."""
-    with opened(folder, make=make, owner=owner) as descriptor:
+    """Open a folder as `open_folder` does, and yield a path to it that no rename can divert."""
+    with open_folder(folder, make=make, owner=owner) as descriptor:
         yield Path(f"/proc/thread-self/fd/{descriptor}")

@@ -19,29 +19,29 @@ from halab.core.command import build_python_command, run_here
 from halabctl.root_side.isolation import idmap
 
 #: Seconds for the trial, which takes a fraction of a second.
-LIMIT = 30
+TIMEOUT = 30
 
 
-def refused(cache: Path, state: Path) -> str:
-    """Mount an overlay as a node's disk is mounted. Returns the error, or nothing. Needs root.
+def find_mount_error(cache: Path, state: Path) -> str:
+    """Try to mount an overlay like a node's disk, and return the error or "". Needs root.
 
     The lower layer is in `cache`, seen through a user namespace; the upper one is in `state`. For a
     folder that does not exist yet, the nearest one above it is tried.
     """
     try:
         with (
-            TemporaryDirectory(prefix=".halab-", dir=_existing(cache)) as lower,
-            TemporaryDirectory(prefix=".halab-", dir=_existing(state)) as folder,
+            TemporaryDirectory(prefix=".halab-", dir=_find_existing_folder(cache)) as lower,
+            TemporaryDirectory(prefix=".halab-", dir=_find_existing_folder(state)) as folder,
         ):
-            mounts = build_python_command("halabctl.root_side.overlay_trial", lower, folder)
-            done = run_here("unshare", "--mount", *mounts, timeout=LIMIT)
+            command = build_python_command("halabctl.root_side.overlay_trial", lower, folder)
+            result = run_here("unshare", "--mount", *command, timeout=TIMEOUT)
     except OSError as error:
         return str(error)
-    lines = done.stderr.strip().splitlines() or [f"exit status {done.status}"]
-    return "" if done.ok else lines[-1]
+    lines = result.stderr.strip().splitlines() or [f"exit status {result.status}"]
+    return "" if result.ok else lines[-1]
 
 
-def _existing(folder: Path) -> Path:
+def _find_existing_folder(folder: Path) -> Path:
     return next(path for path in (folder, *folder.parents) if path.is_dir())
 
 
@@ -56,8 +56,10 @@ def main() -> None:
     for name in ("upper", "work", "root"):
         Path(name).mkdir()
     layers = "lowerdir=lower,upperdir=upper,workdir=work"
-    done = subprocess.run(["mount", "-t", "overlay", "overlay", "-o", layers, "root"], check=False)
-    if done.returncode:
+    process = subprocess.run(
+        ["mount", "-t", "overlay", "overlay", "-o", layers, "root"], check=False
+    )
+    if process.returncode:
         sys.exit(f"no overlay in {Path(folder).parent}")
 
 

@@ -25,6 +25,7 @@ class Handler(SimpleHTTPRequestHandler):
     grading: Path
 
     def translate_path(self, path: str) -> str:
+        """Return the file for a URL's path, or "" for one that a grading lab must not get."""
         file = super().translate_path(path)
         is_hidden = Path(file).is_relative_to(Path(self.directory, OWN)) and self.grading.exists()
         return "" if is_hidden else file

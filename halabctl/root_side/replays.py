@@ -1,4 +1,4 @@
-"""The way from a lab's broker to the replay of a hand-in (`halabctl.cli.replay_service`).
+"""Pass a request for a replay from a lab's broker to `halabctl.cli.replay_service`.
 
 No process can leave the lab host, and a second lab in there would share the student's limits and
 show them its processes. So a small root process waits outside, for as long as the lab host lives.
@@ -22,13 +22,22 @@ lazy from halab.core.settings import Settings
 #: The socket in a lab's folder, and the folder in the cache with each lab's last replay.
 SOCKET, FOLDER = "replay.sock", "halab-replays"
 #: The settings that describe this machine. For the others, a teacher's lab has the defaults.
-_KEPT = {"name", "state", "cache", "mirror", "course", "release", "accel", "timeout_scale"}
+_MACHINE_SETTINGS = {
+    "name",
+    "state",
+    "cache",
+    "mirror",
+    "course",
+    "release",
+    "accel",
+    "timeout_scale",
+}
 
 
-def command(settings: Settings) -> list[str]:
-    """The command line that replays a hand-in for the student of this lab. It needs root."""
-    kept = settings.model_dump_json(include=_KEPT, exclude_none=True)
-    return build_python_command("halabctl.cli.replay_service", kept)
+def build_command(settings: Settings) -> list[str]:
+    """Return the command line that replays a hand-in for this lab's student. It needs root."""
+    machine_settings = settings.model_dump_json(include=_MACHINE_SETTINGS, exclude_none=True)
+    return build_python_command("halabctl.cli.replay_service", machine_settings)
 
 
 def offer(settings: Settings) -> None:
@@ -36,11 +45,11 @@ def offer(settings: Settings) -> None:
     env, paths, holder = dict(os.environ), settings.paths, pidfd_open(os.getpid())
     if "SUDO_COMMAND" not in env:  # a hub's user has no sudo, and must own no file that root obeys
         env = {name: value for name, value in env.items() if not name.startswith("SUDO_")}
-    waits = build_python_command(
-        __name__, str(paths.folder / SOCKET), str(holder), *command(settings)
+    server_command = build_python_command(
+        __name__, str(paths.folder / SOCKET), str(holder), *build_command(settings)
     )
     with (paths.logs / "broker.log").open("ab") as log:
-        orphan = ["setsid", "--fork", *waits]
+        orphan = ["setsid", "--fork", *server_command]
         subprocess.run(orphan, env=env, stderr=log, pass_fds=[holder], check=True)
     os.close(holder)
 
@@ -52,6 +61,7 @@ def _serve(path: str, holder: str, *argv: str) -> None:
         os.fchmod(server.fileno(), 0o600)  # Linux gives the file this mode
         server.bind(path)
         server.listen()
+        # `holder` is a pidfd, which becomes readable when the lab host ends.
         while int(holder) not in select.select([server.fileno(), int(holder)], [], [])[0]:
             with server.accept()[0] as link, suppress(OSError):
                 for client in socket.recv_fds(link, 1, 1)[1]:
@@ -60,6 +70,7 @@ def _serve(path: str, holder: str, *argv: str) -> None:
 
 
 def _hand_over(path: str) -> None:
+    """Send our stdin, the client's connection, to the waiting process, and wait for its end."""
     with socket.socket(socket.AF_UNIX) as link:
         link.connect(path)
         socket.send_fds(link, [b"."], [0])

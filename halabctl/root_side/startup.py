@@ -27,7 +27,7 @@ from halabctl.root_side import ending
 lazy from halab.host.lab_host import Host
 
 #: MiB without which nodes do not even boot (`halab doctor` asks for what the chapters need).
-ROOM = 64
+MIN_FREE_MIB = 64
 #: The longest path of a Unix socket, in bytes (unix(7)).
 LONGEST_SOCKET = 107
 LOST_IMAGE = (
@@ -68,17 +68,17 @@ def start(
     _refuse_long_path(host)
     if host.nodes_outlive_it and not host.process:
         # A damaged record is made anew.
-        record = host.readable_record or _new_record(host, image, owner, facts)
+        record = host.readable_record or _build_record(host, image, owner, facts)
         owner = pwd.getpwuid(record.uid)
         _make_folders(host, owner)
-        _save(host, record, owner)
+        _save_record(host, record, owner)
         _launch(host)
         return
     _refuse_full_disk(host)
     if process := host.process:
         # It may be starting still: the command that started it may have been killed.
         remaining = max(seconds("boot") - process.age, seconds(5)) / seconds(1)
-        _until_ready(host, remaining, lambda: host.process is not None)
+        _wait_until_ready(host, remaining, lambda: host.process is not None)
         _repair(host, owner)
         return
     if saved_clusters.is_resumable(host.paths):
@@ -88,7 +88,7 @@ def start(
     try:
         _make_folders(host, owner)
         saved_clusters.untouched_mark(host.paths).touch()
-        _save(host, _new_record(host, image, owner, facts), owner)
+        _save_record(host, _build_record(host, image, owner, facts), owner)
         _launch(host)
     except BaseException as error:
         ending.remove(host)
@@ -108,10 +108,12 @@ def _start_again(host: Host, owner: pwd.struct_passwd) -> None:
     record = host.record
     versions = record.versions | {"kernel": platform.release()}
     group = grp.getgrgid(owner.pw_gid).gr_name
-    news = {"versions": versions, "uid": owner.pw_uid, "group": group, "gid": owner.pw_gid}
+    changes = {"versions": versions, "uid": owner.pw_uid, "group": group, "gid": owner.pw_gid}
     # A teacher's folder leaves no trace on the nodes, so it may change between two starts.
-    news["settings"] = record.settings | host.settings.model_dump(mode="json", include={"course"})
-    _save(host, record.model_copy(update=news), owner)
+    changes["settings"] = record.settings | host.settings.model_dump(
+        mode="json", include={"course"}
+    )
+    _save_record(host, record.model_copy(update=changes), owner)
     saved_clusters.stopped_mark(host.paths).touch()
     _launch(host)
 
@@ -139,9 +141,9 @@ def _refuse_other_owners(host: Host, owner: pwd.struct_passwd) -> None:
 
 def _refuse_full_disk(host: Host) -> None:
     free = shutil.disk_usage(host.settings.state).free >> 20
-    if free < ROOM:
+    if free < MIN_FREE_MIB:
         raise LabError(
-            f"{free} MiB are left on the disk of {host.settings.state}; a lab needs {ROOM} MiB",
+            f"{free} MiB are left on the disk of {host.settings.state}; a lab needs {MIN_FREE_MIB} MiB",
             fix=NO_ROOM,
         )
 
@@ -149,7 +151,7 @@ def _refuse_full_disk(host: Host) -> None:
 def _make_folders(host: Host, owner: pwd.struct_passwd) -> None:
     """Make the folders of the lab that are missing: root's, and those that notebooks write to."""
     paths = host.paths
-    user, group = notebook_user(host, owner)
+    user, group = get_notebook_ids(host, owner)
     for folder in (paths.records, paths.logs):
         folder.mkdir(parents=True, exist_ok=True)
     # Snapshots have the modes that the nodes chose, and root copies them back.
@@ -163,14 +165,14 @@ def _make_folders(host: Host, owner: pwd.struct_passwd) -> None:
     os.chown(paths.desk, owner.pw_uid, owner.pw_gid, follow_symlinks=False)
 
 
-def notebook_user(host: Host, owner: pwd.struct_passwd) -> tuple[int, int]:
-    """User and group, on the machine, that notebooks run as."""
+def get_notebook_ids(host: Host, owner: pwd.struct_passwd) -> tuple[int, int]:
+    """Return the user id and the group id that notebooks have on the machine."""
     if host.settings.capabilities.private_host:
         return STUDENTS.outside, STUDENTS.outside
     return owner.pw_uid, owner.pw_gid
 
 
-def _new_record(
+def _build_record(
     host: Host,
     image: BuiltImage | None,
     owner: pwd.struct_passwd,
@@ -178,7 +180,7 @@ def _new_record(
 ) -> HostRecord:
     settings = host.settings.scale_timeouts(float(facts.get("slowness", 1)))
     versions = {"halab": metadata.version("halab"), "kernel": platform.release()}
-    about: dict[str, Any] = {
+    fields: dict[str, Any] = {
         "revision": REVISION,
         "settings": settings.model_dump(mode="json"),
         "versions": versions,
@@ -190,17 +192,17 @@ def _new_record(
     }
     if image:
         versions |= image.versions
-        about |= {"image": str(image.folder), "image_digest": image.contents}
-    return HostRecord(**about | facts)
+        fields |= {"image": str(image.folder), "image_digest": image.contents}
+    return HostRecord(**fields | facts)
 
 
-def _save(host: Host, record: HostRecord, owner: pwd.struct_passwd) -> None:
+def _save_record(host: Host, record: HostRecord, owner: pwd.struct_passwd) -> None:
     """Write the record, which root obeys.
 
     That of existing machines may contain a fence agent's password: only root and the owner may read
     it. An owner without a private group can also write it.
     """
-    path, (uid, gid) = host.paths.host_record, notebook_user(host, owner)
+    path, (uid, gid) = host.paths.host_record, get_notebook_ids(host, owner)
     if host.settings.capabilities.private_host:
         write_record(path, record, owner=(0, 0))  # the owner and notebooks read it, too
     elif uid != os.geteuid() and is_private_group(uid, gid):
@@ -213,7 +215,7 @@ def _launch(host: Host) -> None:
     """Start the process that holds the namespaces, and wait until the lab host is ready."""
     host.paths.broker.unlink(missing_ok=True)  # that of an earlier lab host on this machine itself
     # The holder has the lock until it has recorded itself: nobody can kill us in between.
-    with _log(host).open("wb") as output:
+    with _get_log_path(host).open("wb") as output:
         holder = subprocess.Popen(
             build_python_command(
                 "halabctl.root_side.supervisor", str(host.folder), "hold", *map(str, host.lock)
@@ -226,21 +228,21 @@ def _launch(host: Host) -> None:
             start_new_session=True,
             pass_fds=host.lock,
         )
-    _until_ready(host, "boot", lambda: holder.poll() is None)
+    _wait_until_ready(host, "boot", lambda: holder.poll() is None)
 
 
-def _until_ready(host: Host, within: str | float, lives: Callable[[], bool]) -> None:
+def _wait_until_ready(host: Host, within: str | float, is_alive: Callable[[], bool]) -> None:
     """Wait until the lab host has opened its broker. Raises LabError when it does not, or ends."""
     name, broker = host.settings.name, host.paths.broker
     try:
-        eventually(lambda: not lives() or broker.exists(), within=within, every=0.02)
+        eventually(lambda: not is_alive() or broker.exists(), within=within, every=0.02)
     except DeadlinePassed:
         problem = f"lab {name} runs and does not answer: its socket {broker} is missing"
         fix = RESTART if host.settings.capabilities.private_host else START_AFRESH
-        raise LabError(f"{problem}\n{_tail(_log(host))}".rstrip(), fix=fix) from None
-    if not lives():
+        raise LabError(f"{problem}\n{_read_tail(_get_log_path(host))}".rstrip(), fix=fix) from None
+    if not is_alive():
         problem = f"the lab host of {name} ended while it started"
-        raise LabError(f"{problem}\n{_tail(_log(host))}", fix="halab doctor")
+        raise LabError(f"{problem}\n{_read_tail(_get_log_path(host))}", fix="halab doctor")
 
 
 def _repair(host: Host, owner: pwd.struct_passwd) -> None:
@@ -254,7 +256,7 @@ def _repair(host: Host, owner: pwd.struct_passwd) -> None:
 def _require_keys_and_image(host: Host) -> None:
     """Raise LabError when the owner's keys are gone and nodes were made with them; ImageError."""
     name = host.settings.name
-    if key := _lost_key(host):
+    if key := _find_lost_key(host):
         raise LabError(
             f"lab {name} has lost its SSH key: {key} is missing, and the nodes accept no other",
             fix=START_AFRESH,
@@ -269,23 +271,23 @@ def _require_keys_and_image(host: Host) -> None:
             raise ImageError(f"lab {name} has lost its image: {part} is gone", fix=LOST_IMAGE)
 
 
-def _lost_key(host: Host) -> Path | None:
-    """The owner's key, when it is gone and there are nodes that know it; else None."""
+def _find_lost_key(host: Host) -> Path | None:
+    """Return the path of the owner's key if it is missing although nodes need it; else None."""
     keys, nodes = host.paths.keys, host.paths.nodes
     key = keys / "id_ed25519"
     if not nodes.exists() or not any(nodes.iterdir()):
         return None
     # Chapter 01 makes disks before it needs the key, which is there before `known_hosts`.
-    needed = not keys.exists() or (keys / "known_hosts").exists()
-    return key if needed and not key.exists() else None
+    is_needed = not keys.exists() or (keys / "known_hosts").exists()
+    return key if is_needed and not key.exists() else None
 
 
-def _log(host: Host) -> Path:
+def _get_log_path(host: Host) -> Path:
     return host.paths.logs / "supervisor.log"
 
 
-def _tail(log: Path) -> str:
-    """The last lines of a log."""
+def _read_tail(log: Path) -> str:
+    """Return the last five lines of a log."""
     if not log.exists():
         return ""
     return "\n".join(log.read_text(errors="replace").splitlines()[-5:])

@@ -38,7 +38,7 @@ from halab.host.lab_host import INSIDE_VARIABLE, NAMESPACES, START_AFRESH, Host
 from halab.host.restricted import leave_keyring
 from halab.host.user_ids import STUDENTS
 from halabctl.root_side import inherited, replays
-from halabctl.root_side.broker.listener import peer
+from halabctl.root_side.broker.listener import read_peer_credentials
 from halabctl.root_side.daemons import Daemons
 from halabctl.root_side.isolation import cgroups, idmap, student_namespaces
 from halabctl.root_side.isolation.limits import compute_limits
@@ -64,11 +64,11 @@ KERNEL_CONTROLS = (
 #: Below this folder, a private lab host hides a second /proc.
 HIDDEN_PROC = Path("/run/halab-proc")
 #: With an uplink: the descriptor of the machine's own network, for the one program that uses it.
-MACHINE = 9
+MACHINE_NETWORK_FD = 9
 
 
 def main() -> None:
-    """Be what the arguments ask for: the holder, a repair of the daemons, or process 1."""
+    """Run in the role that the arguments name: the holder, a repair, or process 1."""
     inherited.reset()
     paths = LabPaths(Path(sys.argv[1]))
     match sys.argv[2:]:
@@ -81,24 +81,24 @@ def main() -> None:
 
 
 def hold(paths: LabPaths, *lock: int) -> None:
-    """Become the process that holds the namespaces; killed, it takes everything in them along.
+    """Become the process that holds the namespaces. If it is killed, all in them dies too.
 
     `lock` is the descriptor of the lab's lock. It is released when this process can be found.
     """
     write_record(paths.process_record, Process.from_pid(os.getpid()))
     leave_keyring()
-    name, (_, settings) = paths.folder.name, recorded(paths)
+    name, (_, settings) = paths.folder.name, read_record_and_settings(paths)
     if settings.capabilities.private_host:
         replays.offer(settings)
     cgroups.join(name)
     if settings.capabilities.private_host:
-        cgroups.limit(name, compute_limits(settings))
-    cgroups.own(name)
+        cgroups.apply_limits(name, compute_limits(settings))
+    cgroups.enter_namespace(name)
     for descriptor in lock:
         os.close(descriptor)
     if settings.uplink:
-        os.dup2(os.open("/proc/self/ns/net", os.O_RDONLY), MACHINE)
-    # `cgroups.own` has made the cgroup namespace. `enter_network` makes a network where needed.
+        os.dup2(os.open("/proc/self/ns/net", os.O_RDONLY), MACHINE_NETWORK_FD)
+    # `cgroups.enter_namespace` has made the cgroup namespace. `enter_network` makes a network where needed.
     command = ["unshare"]
     command += [option for option in NAMESPACES if option not in ("--cgroup", "--net")]
     command += ["--propagation", "private", "--fork", "--kill-child", "--mount-proc"]
@@ -113,7 +113,7 @@ def hold(paths: LabPaths, *lock: int) -> None:
 
 
 def reap(paths: LabPaths) -> None:
-    """Be process 1."""
+    """Run as process 1: fork the server, and reap orphans until the server ends."""
     server = os.fork()
     if not server:
         serve(paths)
@@ -127,7 +127,7 @@ def reap(paths: LabPaths) -> None:
 
 def serve(paths: LabPaths) -> None:
     """Prepare the lab host, open it to notebooks, and go on for as long as it lives."""
-    record, settings = recorded(paths)
+    record, settings = read_record_and_settings(paths)
     daemons = Daemons(paths.logs, settings)
     if settings.capabilities.private_host:
         _mount_private_folders(paths, settings)
@@ -143,8 +143,8 @@ def serve(paths: LabPaths) -> None:
     protect_kernel(owns_network=settings.capabilities.owns_network)
     if settings.capabilities.makes_nodes:
         _mount_own_run_folder(paths)
-        daemons.packages(record.image, settings.host_address)
-    daemons.broker(paths)
+        daemons.start_packages(record.image, settings.host_address)
+    daemons.start_broker(paths)
     paths.socket.unlink(missing_ok=True)
     with Server(str(paths.socket), Handler) as server:
         server.allowed = {0, record.uid}
@@ -202,19 +202,19 @@ def _start_daemons(
 
     The broker loads its modules while the others start.
     """
-    daemons.broker(paths)
+    daemons.start_broker(paths)
     daemons.configure(record.accel)
-    daemons.libvirtd()
+    daemons.start_libvirtd()
     if settings.bridge_type == "openvswitch":
-        daemons.openvswitch()
+        daemons.start_openvswitch()
     _make_outside_world(settings, daemons)
-    daemons.packages(record.image)
+    daemons.start_packages(record.image)
     if settings.capabilities.shares_kernel:
         idmap.mount(Path(record.image) / "rootfs", paths.lower)
 
 
-def recorded(paths: LabPaths) -> tuple[HostRecord, Settings]:
-    """The lab host's record, and the lab's settings in it. Raises LabError."""
+def read_record_and_settings(paths: LabPaths) -> tuple[HostRecord, Settings]:
+    """Return the lab host's record, and the lab's settings in it. Raises LabError."""
     record = read_record(paths.host_record, HostRecord, fix=START_AFRESH)
     if record is None:
         raise LabError(f"{paths.host_record} is missing", fix=START_AFRESH)
@@ -226,36 +226,38 @@ def repair(paths: LabPaths) -> None:
 
     Outside the lab host, this process first goes there, and into its cgroups.
     """
-    record, settings = recorded(paths)
+    record, settings = read_record_and_settings(paths)
     if os.environ.get(INSIDE_VARIABLE) != settings.name:
         cgroups.enter(settings.name)
-        again = build_python_command("halabctl.root_side.supervisor", str(paths.folder), "repair")
-        command = Host(settings).build_command_inside(*again, as_root=True)
+        same_command = build_python_command(
+            "halabctl.root_side.supervisor", str(paths.folder), "repair"
+        )
+        command = Host(settings).build_command_inside(*same_command, as_root=True)
         os.execvp(command[0], command)
     daemons = Daemons(paths.logs, settings)
     if not Client(paths.broker).answers:
-        daemons.broker(paths)
+        daemons.start_broker(paths)
         daemons.open_to_notebooks(paths)
     if not settings.capabilities.makes_nodes:
         return
     if not settings.capabilities.private_host:
         address = settings.host_address
         if not run_here("ss", "-Hltn", f"src {address}:80", timeout=10).stdout:
-            daemons.packages(record.image, address)
+            daemons.start_packages(record.image, address)
         return
-    if not _answers("virsh", "version"):
-        daemons.libvirtd()
-    switched = settings.bridge_type == "openvswitch"
-    if switched and not _answers("ovs-appctl", "--timeout=5", "version"):
-        daemons.openvswitch()
+    if not _is_answering("virsh", "version"):
+        daemons.start_libvirtd()
+    has_openvswitch = settings.bridge_type == "openvswitch"
+    if has_openvswitch and not _is_answering("ovs-appctl", "--timeout=5", "version"):
+        daemons.start_openvswitch()
     if not http.is_listening("127.0.0.1", 80):
-        daemons.packages(record.image)
+        daemons.start_packages(record.image)
     if not all(http.is_listening(settings.outside_address, port) for port in (80, 53)):
-        daemons.outside()
+        daemons.start_outside()
 
 
-def _answers(*argv: str) -> bool:
-    """True when a command to a daemon succeeds in time."""
+def _is_answering(*argv: str) -> bool:
+    """Tell whether a command to a daemon succeeds in time."""
     with suppress(DeadlinePassed):
         return run_here(*argv, timeout=seconds(10)).ok
     return False
@@ -276,16 +278,16 @@ class Handler(socketserver.StreamRequestHandler):
 
     def handle(self) -> None:
         """Answer each line, when the client is an allowed user."""
-        _, uid = peer(self.connection)
+        _, uid = read_peer_credentials(self.connection)
         if uid not in self.server.allowed:
             return
         for line in self.rfile:
             request = json.loads(line)
-            self.wfile.write(json.dumps(_answer(request)).encode() + b"\n")
+            self.wfile.write(json.dumps(_run_request(request)).encode() + b"\n")
 
 
-def _answer(request: dict) -> dict:
-    """Run the command of a request."""
+def _run_request(request: dict) -> dict:
+    """Run the command of a request, and return its result or its error for the client."""
     data = request.get("input")
     try:
         result = run_here(
@@ -300,6 +302,7 @@ def _answer(request: dict) -> dict:
 
 
 def _mount_private_folders(paths: LabPaths, settings: Settings) -> None:
+    """Give the lab host its own cgroups, /etc, /run and folders for libvirt."""
     if os.statvfs("/sys").f_flag & os.ST_RDONLY:
         # Without `--privileged`, a container's /sys is read-only. A node mounts a /sys of its own,
         # and the kernel allows that only beside a writable one.
@@ -314,13 +317,13 @@ def _mount_private_folders(paths: LabPaths, settings: Settings) -> None:
         "/run/libvirt",
         "/run/netns",
         "/var/lib/libvirt/dnsmasq",
-        str(student_namespaces.OPEN),
+        str(student_namespaces.FILTERED_LIBVIRT_FOLDER),
     ):
         Path(path).mkdir(parents=True, exist_ok=True)
     if settings.bridge_type == "openvswitch":
-        _give_switch()
+        _make_switch_folders()
     LAB_HOST_MARKER.write_text(paths.folder.name)
-    cgroups.separate(LAB_HOST_MARKER.parent)
+    cgroups.separate_nodes(LAB_HOST_MARKER.parent)
     _run("ip", "link", "set", "lo", "up")
 
 
@@ -338,9 +341,9 @@ def _copy_etc() -> None:
     _run("mount", "--move", copy, "/etc")
 
 
-def _give_switch() -> None:
+def _make_switch_folders() -> None:
     """Make the folders of Open vSwitch's daemons, which run on the student's side."""
-    for folder in student_namespaces.SWITCH:
+    for folder in student_namespaces.SWITCH_FOLDERS:
         folder.mkdir(parents=True, exist_ok=True)
         # Root connects to the sockets in there, and a notebook could replace them by links.
         _run("mount", "-t", "tmpfs", "-o", "mode=755,nosymfollow", "halab", str(folder))
@@ -373,9 +376,9 @@ def _make_outside_world(settings: Settings, daemons: Daemons) -> None:
     """
     for line in commands.strip().splitlines():
         _run(*line.split())
-    daemons.outside()
+    daemons.start_outside()
     if settings.uplink:
-        daemons.uplink(MACHINE)
+        daemons.start_uplink(MACHINE_NETWORK_FD)
 
 
 def _run(*argv: str) -> None:

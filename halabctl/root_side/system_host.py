@@ -27,15 +27,15 @@ FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
 
 
 def admit(settings: Settings) -> dict[str, object]:
-    """Check that the lab can be made on this machine, and give what the lab host records of it.
+    """Check that the lab can be made on this machine, and return facts for its record.
 
     These are the ids that QEMU runs with, and the nodes' name server. Raises MachineLacks without a
     libvirtd; UsageError when something is in the lab's way, or forwarding is off: this machine's
     owner decides about that.
     """
-    if there := _machines(settings):
+    if namesakes := _find_namesakes(settings):
         raise UsageError(
-            f"this machine's libvirt has machines with the names of nodes: {', '.join(there)}",
+            f"this machine's libvirt has machines with the names of nodes: {', '.join(namesakes)}",
             fix="rename them there (virsh domrename), or set HALAB_HOST=private",
         )
     if settings.bridge_type == "openvswitch":
@@ -53,7 +53,7 @@ def admit(settings: Settings) -> dict[str, object]:
             fix="sysctl -w net.ipv4.ip_forward=1, if its owner agrees",
         )
     texts = [path.read_text() for path in RESOLVERS if path.exists()]
-    return {"qemu": _qemu(), "nameserver": nameserver(texts)}
+    return {"qemu": _get_qemu_ids(), "nameserver": find_nameserver(texts)}
 
 
 def admit_again(settings: Settings, *, port: bool) -> None:
@@ -63,7 +63,7 @@ def admit_again(settings: Settings, *, port: bool) -> None:
     MachineLacks, UsageError.
     """
     uuids = {node.name: node.uuid for node in settings.identities}
-    others = [name for name, uuid in _machines(settings).items() if uuid != uuids[name]]
+    others = [name for name, uuid in _find_namesakes(settings).items() if uuid != uuids[name]]
     if others:
         raise UsageError(
             f"machines have the names of nodes but are not this lab's: {', '.join(others)}",
@@ -73,8 +73,8 @@ def admit_again(settings: Settings, *, port: bool) -> None:
         _refuse_taken_port(settings)
 
 
-def _qemu() -> tuple[int, int]:
-    """The user and group of QEMU in Debian's libvirt-daemon-system. Raises MachineLacks."""
+def _get_qemu_ids() -> tuple[int, int]:
+    """Return the user id and the group id of Debian's QEMU user. Raises MachineLacks."""
     try:
         user = pwd.getpwnam(QEMU)
     except KeyError:
@@ -85,8 +85,8 @@ def _qemu() -> tuple[int, int]:
     return user.pw_uid, user.pw_gid
 
 
-def nameserver(files: list[str]) -> str | None:
-    """The first name server that other machines can ask, in texts like resolv.conf(5); or None."""
+def find_nameserver(files: list[str]) -> str | None:
+    """Return the first name server in these resolv.conf texts that other machines can reach."""
     for text in files:
         for line in text.splitlines():
             match line.split():
@@ -96,31 +96,31 @@ def nameserver(files: list[str]) -> str | None:
     return None
 
 
-def _machines(settings: Settings) -> dict[str, str]:
-    """Name -> UUID of the machines in this machine's libvirt that have a node's name."""
+def _find_namesakes(settings: Settings) -> dict[str, str]:
+    """Return name -> UUID for the domains in this machine's libvirt that have a node's name."""
     uri = settings.capabilities.libvirt_uri
     try:
-        found = Hypervisor(uri).uuids()
+        uuids = Hypervisor(uri).uuids()
     except LabError as error:
         raise MachineLacks(
             f"this machine's libvirtd does not answer at {uri}: {error.seen or error.expected}",
             fix="systemctl start libvirtd",
         ) from None
-    return {node.name: found[node.name] for node in settings.identities if node.name in found}
+    return {node.name: uuids[node.name] for node in settings.identities if node.name in uuids}
 
 
 def _refuse_existing_network(settings: Settings) -> None:
     """Raises UsageError when this machine has a part of the lab's network already."""
     links = parse_links(run_here("ip", "-j", "-d", "link", timeout=10).check(LabError))
     names = {settings.bridge, *(node.name for node in settings.identities)}
-    if there := names & links.keys():
+    if taken_names := names & links.keys():
         raise UsageError(
-            f"this machine has interfaces with the lab's names: {', '.join(sorted(there))}",
+            f"this machine has interfaces with the lab's names: {', '.join(sorted(taken_names))}",
             fix="HALAB_BRIDGE=another halab up",
         )
-    if used := _uses(settings):
+    if conflicts := _find_subnet_conflicts(settings):
         raise UsageError(
-            f"the network {settings.subnet} is not free: this machine has {used[0]}",
+            f"the network {settings.subnet} is not free: this machine has {conflicts[0]}",
             fix="HALAB_SUBNET=10.7.7.0/24 HALAB_VIRTUAL_IP=10.7.7.100 halab up",
         )
     if run_here("nft", "list", "table", "ip", TABLE, timeout=10).ok:
@@ -130,16 +130,18 @@ def _refuse_existing_network(settings: Settings) -> None:
         )
 
 
-def _uses(settings: Settings) -> list[str]:
-    """What this machine has in the lab's network: addresses, and routes to it or to parts of it."""
-    held = parse_addresses(run_here("ip", "-j", "-4", "addr", timeout=10).check(LabError)) or {}
-    uses = [address for address in held if IPv4Address(address) in settings.subnet]
+def _find_subnet_conflicts(settings: Settings) -> list[str]:
+    """Describe this machine's addresses and routes that overlap with the lab's subnet."""
+    addresses = (
+        parse_addresses(run_here("ip", "-j", "-4", "addr", timeout=10).check(LabError)) or {}
+    )
+    conflicts = [address for address in addresses if IPv4Address(address) in settings.subnet]
     for which in ("root", "match"):  # within the network, and around it (ip-route(8))
         selected = ("show", "table", "all", which, str(settings.subnet))
         answer = run_here("ip", "-j", "-4", "route", *selected, timeout=10).stdout
         routes = json.loads(answer or "[]")
-        uses += [f"a route to {route['dst']}" for route in routes if route["dst"] != "default"]
-    return uses
+        conflicts += [f"a route to {route['dst']}" for route in routes if route["dst"] != "default"]
+    return conflicts
 
 
 def _refuse_taken_port(settings: Settings) -> None:

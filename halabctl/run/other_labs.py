@@ -49,7 +49,12 @@ def count_possible_labs(settings: Settings | None = None) -> int:
     limit_by_cores = len(os.sched_getaffinity(0)) / CORES
     return int(
         max(
-            1, min(limit_by_memory, limit_by_cores, inotify.labs(settings.nodes if settings else 3))
+            1,
+            min(
+                limit_by_memory,
+                limit_by_cores,
+                inotify.count_fitting_labs(settings.nodes if settings else 3),
+            ),
         )
     )
 

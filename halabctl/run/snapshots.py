@@ -27,7 +27,7 @@ from halabctl import course_digest
 from halabctl.run import booting, health
 lazy from halab.host.lab_host import Host
 lazy from halab.lab.lab import Lab
-lazy from halabctl.root_side.broker.verbs import ROOM
+lazy from halabctl.root_side.broker.verbs import MIN_FREE_BYTES
 
 #: A virtual machine without this file unpacks its keys again
 #: (`halabctl.root_side.images.machine_disk`).
@@ -69,7 +69,7 @@ def take(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
 
 def has_room(host: Host) -> bool:
     """Tell whether the disk has enough free space for the broker to take a snapshot."""
-    return shutil.disk_usage(host.settings.state).free >= ROOM
+    return shutil.disk_usage(host.settings.state).free >= MIN_FREE_BYTES
 
 
 def _copy(lab: Lab, name: str, line: Callable[[str], None]) -> None:

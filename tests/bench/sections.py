@@ -16,7 +16,7 @@ from halab.core.errors import LabError
 from halab.core.settings import load
 from halab.host import cgroup_tree
 from halabctl import chapter_choice
-from halabctl.root_side.images.root_file_system import BASE, HEADS
+from halabctl.root_side.images.root_file_system import BASE_PACKAGES, CLUSTER_PACKAGES
 from tests.bench.measuring import DEADLINE, LAB, halab, inside, memory, processor_seconds, timed
 
 Section = Callable[[], Iterator[tuple[str, float]]]
@@ -136,7 +136,7 @@ def plain_image(folder: Path) -> None:
     """Let mmdebstrap install the packages of our image, and nothing else."""
     settings = load()
     mirror = [settings.mirror] if settings.mirror else []
-    packages = f"--include={','.join(BASE + HEADS)}"
+    packages = f"--include={','.join(BASE_PACKAGES + CLUSTER_PACKAGES)}"
     argv = ["env", "DEBIAN_FRONTEND=noninteractive", "mmdebstrap", "--mode=root"]
     argv += ["--variant=minbase", packages, settings.release, str(folder / "rootfs"), *mirror]
     run_here(*argv, timeout=DEADLINE).check(LabError)

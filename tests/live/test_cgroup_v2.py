@@ -13,7 +13,7 @@ STEPS = """\
 from pathlib import Path
 from halabctl.root_side.isolation import cgroups
 cgroups.ROOT, cgroups.V2_CONTROLLERS = Path({tree!r}), ({controller!r},)
-cgroups.pure_v2 = lambda: True
+cgroups.is_pure_v2 = lambda: True
 cgroups.folders = lambda lab: [Path({tree!r}) / f"halab-{{lab}}"]
 cgroups.join({lab!r})
 cgroups.own({lab!r})

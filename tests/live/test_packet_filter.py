@@ -80,4 +80,4 @@ def test_a_fault_holds_for_nodes_that_start_or_restart_meanwhile(live: Live) -> 
 
 
 def test_doctor_accepts_a_kernel_on_which_the_faults_work(live: Live) -> None:
-    assert [permission.refused for permission in permissions.for_network_faults()] == [""]
+    assert [permission.refused for permission in permissions.check_for_network_faults()] == [""]

@@ -117,7 +117,7 @@ def test_a_fork_bomb_on_a_node_harms_no_other_node(live: Live) -> None:
         assert second.answers
         return most
 
-    assert live.within(explode) < cgroups.MOST
+    assert live.within(explode) < cgroups.MAX_NODE_PROCESSES
 
 
 def test_a_notebook_cannot_take_all_memory_of_the_machine(live: Live) -> None:

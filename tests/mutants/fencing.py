@@ -344,7 +344,7 @@ def a_daemon_that_is_root(lab: Lab) -> Iterator[None]:
         f"sed -i 's#^.*uri = .*#uri = \"{lab.hypervisor.uri}\";#' {CONF} && chown 0:0 {CONF} {KEY}"
     )
     daemon._spawn("fence_virtd", "/usr/sbin/fence_virtd", "-F", "-f", CONF, "-p", "/dev/null")
-    eventually(daemon._listens, within="daemon")
+    eventually(daemon._is_listening, within="daemon")
     yield
     daemon.stop()
     lab.host.check_output("chown %s:%s %s", fence_daemon.USER, fence_daemon.USER, KEY)

@@ -98,8 +98,8 @@ def past_the_guard(monkeypatch):
 def no_mounts(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """`halab doctor` mounts nothing in a unit test, except in the test of the mounts."""
     if "test_overlay_trial" not in request.node.nodeid:
-        monkeypatch.setattr(overlay_trial, "refused", lambda cache, state: "")
-        monkeypatch.setattr(permissions, "_error", lambda *command: "")
+        monkeypatch.setattr(overlay_trial, "find_mount_error", lambda cache, state: "")
+        monkeypatch.setattr(permissions, "_try_command", lambda *command: "")
 
 
 @pytest.fixture

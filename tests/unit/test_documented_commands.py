@@ -77,7 +77,9 @@ def teachers_folder(tmp_path, monkeypatch):
     (tmp_path / "results" / "class.json").touch()
     (tmp_path / "halab.toml").touch()  # conftest.py names it in HALAB_CONFIG
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("halabctl.root_side.isolation.student_mounts.visible", lambda path: False)
+    monkeypatch.setattr(
+        "halabctl.root_side.isolation.student_mounts.is_visible", lambda path: False
+    )
 
 
 @pytest.mark.parametrize("page", PAGES)

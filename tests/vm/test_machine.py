@@ -13,7 +13,7 @@ from halab.access.addresses import Place, Sight
 from halab.core.settings import load
 from halab.core.timeouts import eventually
 from halab.lab.fence_device import FenceDevice
-from halabctl.root_side.broker.fence_daemon import KINDS
+from halabctl.root_side.broker.fence_daemon import DRIVER_DETAILS
 from halabctl.root_side.images import accelerator
 from halabctl.root_side.images.accelerator import SLOWNESS
 from tests.live.livelab import Live, labs
@@ -62,8 +62,8 @@ def test_accel_auto_tries_kvm_and_records_the_reason_for_its_choice(live, tmp_pa
     kernel = Path(live.lab.host.record.machine_image) / "vmlinuz"
     settings = live.settings.model_copy(update={"accel": "auto", "cache": tmp_path})
     answer = accelerator.choose(settings, kernel)
-    assert answer == accelerator.remembered(settings, kernel)
-    trouble = accelerator.trouble(kernel)
+    assert answer == accelerator.read_cached_answer(settings, kernel)
+    trouble = accelerator.find_kvm_problem(kernel)
     expected = ("tcg", trouble) if trouble else ("kvm", accelerator.BOOTED)
     assert (answer.accel, answer.why) == expected
 
@@ -139,7 +139,7 @@ def test_the_fence_device_may_look_at_a_machine_but_run_nothing_in_it(live):
         try:
             device.start(b"secret")
             # Root can do what the device's user is refused.
-            possible = lab.host.run("virsh " + KINDS["qemu"][2], lab.node(1).name).ok
+            possible = lab.host.run("virsh " + DRIVER_DETAILS["qemu"][2], lab.node(1).name).ok
             return possible, [what for what, yes in device.powers().items() if yes]
         finally:
             device.remove()

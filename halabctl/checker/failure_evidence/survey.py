@@ -185,7 +185,7 @@ def parse_unit(output: str) -> Unit:
 
 def take_survey(node: Node, services: list[str], patience: float) -> Survey:
     """Survey a running node. Raises whatever keeps it from answering within `patience` seconds."""
-    if not node.placed:
+    if not node.has_address:
         return _take_at_console(node)
     descriptions = {name: SERVICES[name]._asdict() for name in services}
     request = json.dumps([_list_commands(services), descriptions, patience / 2])

@@ -23,7 +23,7 @@ from halab.core.errors import LabError
 from halab.core.files import open_file
 from halab.core.records import read_record, write_record
 from halab.lab.lab import get_current_lab
-from halabctl.root_side.engines.lxc_observer import first_process
+from halabctl.root_side.engines.lxc_observer import find_first_process
 
 #: A line of checksums about a program or a library. /bin, /sbin and /lib are links into /usr.
 PROGRAM = re.compile(r"^([0-9a-f]{32})  (?:usr/)?((?:s?bin|lib\w*)/.+)$", re.M)
@@ -155,7 +155,7 @@ def main() -> None:
     expected = _load_checksums(image, lab.host.paths.records) | NO_PRELOAD
     written, programs = {}, set()
     for node in lab.settings.identities:
-        if pid := first_process(node.name):
+        if pid := find_first_process(node.name):
             written[node.name] = lab.engine.own_files(node)
             programs |= find_changed_programs(f"/proc/{pid}/root", str(image / "rootfs"), expected)
     print(Changes(written=written, programs=sorted(programs)).model_dump_json(indent=1))

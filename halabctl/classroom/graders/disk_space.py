@@ -12,7 +12,7 @@ from halab.core.errors import DiskFull
 from halabctl.root_side.broker import space_guard
 
 #: Bytes that must stay free for the labs. We end a lab before it pauses a node.
-FOR_LABS = 2 * space_guard.LEFT
+FOR_LABS = 2 * space_guard.RESERVE_BYTES
 #: Bytes that must stay free for temporary files: executed notebooks, logs and reports.
 FOR_FILES = 50 << 20
 

@@ -183,7 +183,7 @@ def _wait(process: subprocess.Popen, deadline: float) -> None:
             raise subprocess.TimeoutExpired(process.args, deadline)
         disk_space.refuse_full(state)
         with suppress(subprocess.TimeoutExpired):
-            process.wait(space_guard.EVERY)
+            process.wait(space_guard.POLL_INTERVAL)
 
 
 def _read_last_line(log: Path) -> str:

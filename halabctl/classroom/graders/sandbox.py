@@ -67,7 +67,7 @@ def is_visible(path: Path) -> bool:
     path = path.resolve()
     if IN_CHECKOUT and path.is_relative_to(ROOT):
         return any(path.is_relative_to(folder) for folder in _list_code_paths())
-    return student_mounts.visible(path)
+    return student_mounts.is_visible(path)
 
 
 @contextmanager

@@ -36,7 +36,7 @@ from halab.host.lab_host import Host
 from halabctl.jupyter.kernel import papermill_arguments
 from halabctl.jupyter.kernel.lab_kernel import CHANNELS, ELSEWHERE, READY
 from halabctl.jupyter.proxy import copy_stream
-from halabctl.root_side.broker.listener import Broker, Program, peer
+from halabctl.root_side.broker.listener import Broker, Program, read_peer_credentials
 from halabctl.root_side.images import mirror_access
 from halabctl.root_side.images.root_file_system import Image
 
@@ -174,7 +174,7 @@ def _user_behind(link: socket.socket) -> int | None:
     TCP has no SO_PEERCRED, so we look for the other end's socket in /proc (proc_net(5)).
     """
     if link.family == socket.AF_UNIX:
-        return peer(link)[1]
+        return read_peer_credentials(link)[1]
     ends = []
     for address, port in (link.getpeername(), link.getsockname()):
         ends.append(f"{int.from_bytes(socket.inet_aton(address), sys.byteorder):08X}:{port:04X}")

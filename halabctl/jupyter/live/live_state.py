@@ -65,7 +65,7 @@ def observe(node: Node, heard: Callable[[], None] = lambda: None) -> NodeView:
     sight = node.lab.sight(node)
     if power != "running":
         return NodeView(power, sight)
-    further = node.lab.further_addresses(node)
+    further = node.lab.list_extra_addresses(node)
     members, quorate, status = None, None, None
     configured: tuple[str, ...] = ()
     try:

@@ -1,4 +1,4 @@
-"""Keep a lab's cluster: record it while it runs, boot it again, set it aside, bring it back.
+"""Record a lab's cluster while it runs, boot it again, set it aside, and bring it back.
 
 Runs in the lab's broker, as root. `halab.host.saved_clusters` describes the files, and
 `halab.course.clusters` decides which clusters are set aside.
@@ -37,13 +37,13 @@ from halabctl.root_side.isolation import student_namespaces
 lazy from halab.lab.engines.base import Engine
 
 #: Seconds between two records. A crash loses what changed on the lab host during this time.
-EVERY = 5
-#: The bytes from which on halab's clusters go, and a hand-in can set no more clusters aside.
-LARGEST = 10 * 10**9
+SAVE_INTERVAL = 5
+#: Above so many bytes of kept clusters, we remove halab's own, and a hand-in can keep no more.
+MAX_KEPT_BYTES = 10 * 10**9
 #: Seconds that the copy of a cluster may take.
-COPYING = 300
-#: The tables of faults are of other families, and must not come back.
-RULES = "list ruleset ip; list ruleset ip6; list ruleset inet"
+COPY_TIMEOUT = 300
+#: The nft command for the rules that we save. Faults use the netdev family, so they are not saved.
+LIST_RULES = "list ruleset ip; list ruleset ip6; list ruleset inet"
 FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
 
 
@@ -57,7 +57,7 @@ class Resumed(BaseModel):
 
 
 class Keeper:
-    """The clusters of one lab. Hold `lock` while a disk changes."""
+    """Manages the present and the kept clusters of one lab. Hold `lock` while a disk changes."""
 
     def __init__(self, engine: Engine, fence: FenceDaemon) -> None:
         self.lock = threading.RLock()
@@ -71,29 +71,30 @@ class Keeper:
     def watch(self, ended: threading.Event) -> None:
         """Record the cluster until `ended` is set: a student changes the lab host in any shell."""
         self.save()
-        while not ended.wait(EVERY):
+        while not ended.wait(SAVE_INTERVAL):
             self.save()
 
     def save(self) -> None:
         """Record the cluster. Without libvirtd, or on a full disk, the last record stays."""
         with self.lock, suppress(HalabError, OSError):
             if not saved_clusters.stopped_mark(self._paths).exists():
-                seen = self._seen()
-                if seen != saved_clusters.read_cluster(self._paths.records):
-                    write_record(self._paths.records / CLUSTER_FILE, seen, mode=0o600)
+                cluster = self._inspect()
+                if cluster != saved_clusters.read_cluster(self._paths.records):
+                    write_record(self._paths.records / CLUSTER_FILE, cluster, mode=0o600)
 
-    def _seen(self) -> Cluster:
-        seen = Cluster()
+    def _inspect(self) -> Cluster:
+        """Return the present state of the nodes, the network and the fence device."""
+        cluster = Cluster()
         for node in self._settings.identities:
             if self._engine.state(node) is not NodeState.ABSENT:
-                seen.nodes.append(node.name)
-        seen.bridge = self._settings.bridge in [name for _, name in socket.if_nameindex()]
+                cluster.nodes.append(node.name)
+        cluster.bridge = self._settings.bridge in [name for _, name in socket.if_nameindex()]
         if self._settings.capabilities.private_host:  # else these belong to the machine
-            seen.forwarding = FORWARDING.read_text().strip() == "1"
-            seen.rules = run_here("nft", "--stateless", RULES, timeout=10).check(LabError)
+            cluster.forwarding = FORWARDING.read_text().strip() == "1"
+            cluster.rules = run_here("nft", "--stateless", LIST_RULES, timeout=10).check(LabError)
         with suppress(FileNotFoundError):
-            seen.fence_key = Path(KEY).read_bytes().hex()
-        return seen
+            cluster.fence_key = Path(KEY).read_bytes().hex()
+        return cluster
 
     # -- boot -----------------------------------------------------------------------------------
 
@@ -106,17 +107,17 @@ class Keeper:
             if not saved_clusters.stopped_mark(self._paths).exists():
                 return Resumed()
             saved = saved_clusters.read_cluster(self._paths.records)
-            done = Resumed(recorded=saved is not None)
-            self._unplug()
+            resumed = Resumed(recorded=saved is not None)
+            self._release_disks()
             self._discard_copies()
-            self._attach(saved, done)
+            self._attach_disks(saved, resumed)
             if saved is None or not self._settings.capabilities.private_host:
                 self._network.up()
             else:
-                self._connect(saved, done)
+                self._restore_network(saved, resumed)
             if saved and saved.fence_key and saved.bridge:
                 self._fence.start(bytes.fromhex(saved.fence_key))
-            nodes = [node for node in self._settings.identities if node.name in done.nodes]
+            nodes = [node for node in self._settings.identities if node.name in resumed.nodes]
             for node in nodes:
                 self._engine.define(node)
             with suppress(OSError):  # a full disk must not keep the cluster from booting
@@ -126,35 +127,35 @@ class Keeper:
             saved_clusters.stopped_mark(self._paths).unlink()
             for node in nodes:
                 self._engine.start(node)
-            return done
+            return resumed
 
-    def _attach(self, saved: Cluster | None, done: Resumed) -> None:
-        """Attach every disk, and add the nodes that libvirt knew to `done`."""
+    def _attach_disks(self, saved: Cluster | None, resumed: Resumed) -> None:
+        """Attach every disk, and add the nodes that were defined in libvirt to `resumed`."""
         for node in self._settings.identities:
-            known = saved is None or node.name in saved.nodes
+            was_defined = saved is None or node.name in saved.nodes
             if not any(self._paths.nodes.glob(f"{node.name}*")):
-                if saved and known:
-                    done.notes.append(
+                if saved and was_defined:
+                    resumed.notes.append(
                         f"the disk of {node.name} is gone; `halab up` makes a new one"
                     )
-            elif known:
+            elif was_defined:
                 self._engine.attach_disk(node)
-                done.nodes.append(node.name)
+                resumed.nodes.append(node.name)
             else:
                 with suppress(LabError):  # the lab may have ended while this disk was made
                     self._engine.attach_disk(node)
 
-    def _connect(self, saved: Cluster, done: Resumed) -> None:
+    def _restore_network(self, saved: Cluster, resumed: Resumed) -> None:
         """Give the lab host its bridge, its forwarding and its rules."""
-        if saved.bridge or done.nodes:
+        if saved.bridge or resumed.nodes:
             self._network.create_bridge()
         self._network.set_forwarding(saved.forwarding)
         # A student wrote these rules, so they run with a student's privileges.
-        flush = RULES.replace("list", "flush")
-        command = student_namespaces.command("nft", "--file", "-")
-        loaded = run_here(*command, input=f"{flush}\n{saved.rules}".encode(), timeout=30)
-        if not loaded.ok:
-            done.notes.append(f"nft refused the lab host's rules: {loaded.stderr.strip()}")
+        flush = LIST_RULES.replace("list", "flush")
+        command = student_namespaces.build_command("nft", "--file", "-")
+        result = run_here(*command, input=f"{flush}\n{saved.rules}".encode(), timeout=30)
+        if not result.ok:
+            resumed.notes.append(f"nft refused the lab host's rules: {result.stderr.strip()}")
 
     # -- set aside, bring back ------------------------------------------------------------------
 
@@ -174,15 +175,18 @@ class Keeper:
         """
         with self.lock:
             self._require_agreement(by)
-            practice = saved_clusters.practice_mark(self._paths)
-            again, own = practice.exists(), saved_clusters.find_cluster_before_practice(self._paths)
+            practice_mark = saved_clusters.practice_mark(self._paths)
+            was_practising, returning_number = (
+                practice_mark.exists(),
+                saved_clusters.find_cluster_before_practice(self._paths),
+            )
             kept = self._move_out(by, chapters)
-            if by == saved_clusters.INCIDENT and not again:
-                write_text(practice, str(kept.number if kept else 0))
+            if by == saved_clusters.INCIDENT and not was_practising:
+                write_text(practice_mark, str(kept.number if kept else 0))
                 return ["your own cluster is kept; it comes back afterwards"] if kept else []
             if by == saved_clusters.INCIDENT:
-                write_text(practice, str(own))
-            return [_is_kept(kept), *self._drop_oldest(kept)] if kept else []
+                write_text(practice_mark, str(returning_number))
+            return [_describe_kept(kept), *self._drop_oldest(kept)] if kept else []
 
     def bring_back(self, number: int, chapters: int = 0, by: str = "halab restore") -> list[str]:
         """Exchange the cluster for a replaced one, which `resume` then boots.
@@ -190,61 +194,78 @@ class Keeper:
         Raises UsageError for an unknown number, and as `set_aside` does.
         """
         with self.lock:
-            known = {one.number: one for one in saved_clusters.list_kept(self._paths)}
-            if number not in known:
-                raise make_unknown_name_error("cluster", str(number), [str(one) for one in known])
+            kept_clusters = {
+                cluster.number: cluster for cluster in saved_clusters.list_kept(self._paths)
+            }
+            if number not in kept_clusters:
+                raise make_unknown_name_error(
+                    "cluster", str(number), [str(key) for key in kept_clusters]
+                )
             kept = self._move_out(by, chapters, spare=number)
             folder = saved_clusters.replaced_folder(self._paths) / str(number)
             self._move_in(folder)
             self._move_bookmark(number, 0)
             remove_tree(folder)
-            self.mark(known[number].maker)
+            self.mark(kept_clusters[number].maker)
             if not kept:
                 return []
             dropped = self._drop_oldest(kept) if kept.maker else []
-            return [_is_kept(kept), *dropped]
+            return [_describe_kept(kept), *dropped]
 
     def bring_copy(self, number: int, chapters: int = 0) -> list[str]:
-        """The same with a copy, so that the cluster stays kept. 0 stands for the present one."""
+        """Set the cluster aside, and replace it by a copy of the kept cluster `number`.
+
+        The original stays kept. Number 0 means the present cluster. Returns sentences for the
+        student.
+        """
         with self.lock:
             if saved_clusters.is_grading_lab(self._paths):
                 raise UsageError("halab copies no cluster while it grades a hand-in")
-            known = [one.number for one in saved_clusters.list_kept(self._paths)]
-            if number not in known and (number or not saved_clusters.has_disks(self._paths)):
-                raise make_unknown_name_error("cluster", str(number), [str(one) for one in known])
+            numbers = [cluster.number for cluster in saved_clusters.list_kept(self._paths)]
+            if number not in numbers and (number or not saved_clusters.has_disks(self._paths)):
+                raise make_unknown_name_error("cluster", str(number), [str(key) for key in numbers])
             self._require_agreement("halab restore", spare=number)
             kept = self._move_out("halab restore", chapters, spare=number)
             number = number or (kept.number if kept else 0)
-            top = saved_clusters.replaced_folder(self._paths)
-            copy = top / "new"
+            kept_folder = saved_clusters.replaced_folder(self._paths)
+            copy = kept_folder / "new"
             remove_tree(copy)
-            command = ("cp", "--archive", "--reflink=auto", str(top / str(number)), str(copy))
-            done = run_here(*command, timeout=seconds(COPYING))
-            if done.ok:
+            command = (
+                "cp",
+                "--archive",
+                "--reflink=auto",
+                str(kept_folder / str(number)),
+                str(copy),
+            )
+            result = run_here(*command, timeout=seconds(COPY_TIMEOUT))
+            if result.ok:
                 self._move_in(copy)
                 with suppress(OSError):  # the copy has the same faults
                     notes = [
-                        saved_clusters.drill_note_file(self._paths, one) for one in (number, 0)
+                        saved_clusters.drill_note_file(self._paths, key) for key in (number, 0)
                     ]
                     os.link(*notes, follow_symlinks=False)
             remove_tree(copy)
-            if not done.ok:
-                problem = f"cluster {number} is kept, but its copy failed: {done.stderr.strip()}"
+            if not result.ok:
+                problem = f"cluster {number} is kept, but its copy failed: {result.stderr.strip()}"
                 raise LabError(problem, fix=f"free some disk space, or `halab restore {number}`")
-            return [_is_kept(kept), *self._drop_oldest(kept, spare=number)] if kept else []
+            return [_describe_kept(kept), *self._drop_oldest(kept, spare=number)] if kept else []
 
     def give_up(self, number: int) -> None:
         """Let this replaced cluster go once the lab needs its place. Raises UsageError."""
         with self.lock:
-            known = [one.number for one in saved_clusters.list_kept(self._paths)]
-            if number not in known:
-                raise make_unknown_name_error("cluster", str(number), [str(one) for one in known])
+            numbers = [cluster.number for cluster in saved_clusters.list_kept(self._paths)]
+            if number not in numbers:
+                raise make_unknown_name_error("cluster", str(number), [str(key) for key in numbers])
             saved_clusters.given_up_mark(self._paths, number).touch()
 
     def _require_agreement(self, by: str, spare: int = 0) -> None:
-        going = saved_clusters.list_needing_consent(self._paths, by, spare)
-        if going and saved_clusters.has_disks(self._paths):
-            names = " and ".join(f"cluster {one.number} of {one.time}" for one in going)
+        """Raise UsageError if we would remove a cluster that its student has not given up."""
+        surplus = saved_clusters.list_needing_consent(self._paths, by, spare)
+        if surplus and saved_clusters.has_disks(self._paths):
+            names = " and ".join(
+                f"cluster {cluster.number} of {cluster.time}" for cluster in surplus
+            )
             raise UsageError(
                 f"a lab keeps {MAX_KEPT} clusters of yours, so keeping the present one would remove "
                 f"{names}; nothing was changed",
@@ -267,13 +288,16 @@ class Keeper:
         _move_all(folder / "nodes", self._paths.nodes)
 
     def _move_out(self, by: str, chapters: int, spare: int = 0) -> Replaced | None:
-        """Leave the lab without nodes and without a fence device. Returns what was kept."""
+        """Move the cluster among the kept ones, and return its record; None without disks."""
         kept = None
         self._discard_copies()
         if saved_clusters.has_disks(self._paths):
             self.save()
             number = (
-                max((one.number for one in saved_clusters.list_kept(self._paths)), default=0) + 1
+                max(
+                    (cluster.number for cluster in saved_clusters.list_kept(self._paths)), default=0
+                )
+                + 1
             )
             now = datetime.now().astimezone().isoformat(sep=" ", timespec="minutes")
             maker = saved_clusters.read_maker(self._paths)
@@ -282,11 +306,11 @@ class Keeper:
             kept = Replaced(number=number, by=by, time=now, chapters=chapters, maker=maker)
             kept.incident = saved_clusters.practice_mark(self._paths).exists()
             self._require_room(spare)
-            new = self._new_folder(kept)
+            new_folder = self._make_kept_folder(kept)
             # From here on a crash leaves the record as it is, and the next start boots the disks.
             saved_clusters.stopped_mark(self._paths).touch()
-            self._unplug()
-            folder = new.rename(new.with_name(str(number)))
+            self._release_disks()
+            folder = new_folder.rename(new_folder.with_name(str(number)))
             _move_all(self._paths.nodes, folder / "nodes")
             self._move_bookmark(0, number)
         with suppress(OSError):
@@ -307,31 +331,35 @@ class Keeper:
                 file(self._paths, old).rename(file(self._paths, new))
 
     def _require_room(self, spare: int) -> None:
-        """Remove halab's clusters but number `spare`, until the rest fits.
+        """Remove halab's own kept clusters, except number `spare`, until the rest fits.
 
         A student's clusters stay, and never block a command: a move takes no space. Raises LabError
         only if a hand-in would add one more.
         """
-        top = saved_clusters.replaced_folder(self._paths)
-        ours = [one for one in self._removable() if one.maker and one.number != spare]
-        while top.exists() and saved_clusters.measure_size(top) > LARGEST:
-            if ours:
-                remove_tree(top / str(ours.pop(0).number))
+        kept_folder = saved_clusters.replaced_folder(self._paths)
+        expendable = [
+            cluster
+            for cluster in self._list_removable()
+            if cluster.maker and cluster.number != spare
+        ]
+        while kept_folder.exists() and saved_clusters.measure_size(kept_folder) > MAX_KEPT_BYTES:
+            if expendable:
+                remove_tree(kept_folder / str(expendable.pop(0).number))
             elif saved_clusters.is_grading_lab(self._paths) and not spare:
-                limit = f"{LARGEST // 10**9} GB"
+                limit = f"{MAX_KEPT_BYTES // 10**9} GB"
                 raise LabError(f"the replaced clusters of this lab take more than {limit}")
             else:
                 return
 
-    def _new_folder(self, about: Replaced) -> Path:
+    def _make_kept_folder(self, record: Replaced) -> Path:
         """Make the folder for the present cluster, with its records. Raises LabError."""
-        top = saved_clusters.replaced_folder(self._paths)
-        folder = top / "new"  # it gets its number just before it gets the disks
+        kept_folder = saved_clusters.replaced_folder(self._paths)
+        folder = kept_folder / "new"  # it gets its number just before it gets the disks
         remove_tree(folder)
         try:
             folder.mkdir(parents=True)
             (folder / "nodes").mkdir(mode=0o700)
-            write_record(folder / ABOUT_FILE, about)
+            write_record(folder / ABOUT_FILE, record)
             if saved := saved_clusters.read_cluster(self._paths.records):
                 write_record(folder / CLUSTER_FILE, saved, mode=0o600)
         except (OSError, LabError) as error:
@@ -341,8 +369,8 @@ class Keeper:
             raise LabError(problem, fix="free some disk space") from None
         return folder
 
-    def _unplug(self) -> None:
-        """Take all nodes away from their disks."""
+    def _release_disks(self) -> None:
+        """Power all nodes off, undefine them, and detach their disks."""
         for node in self._settings.identities:
             self._engine.sync_disk(node)
         for node in self._settings.identities:
@@ -354,33 +382,47 @@ class Keeper:
             self._engine.detach_disk(node)
 
     def _drop_oldest(self, new: Replaced, spare: int = 0) -> list[str]:
-        """Remove the clusters beyond the limit. A new one pushes out only those of its own kind."""
-        kind = [one for one in self._removable() if bool(one.maker) == bool(new.maker)]
-        most, whose = (
+        """Remove the oldest kept clusters beyond the limit, and return a sentence for each.
+
+        The `new` cluster only displaces those of its own kind: halab's or the student's.
+        """
+        same_kind = [
+            cluster for cluster in self._list_removable() if bool(cluster.maker) == bool(new.maker)
+        ]
+        limit, whose = (
             (MAX_KEPT_OF_HALAB, "that halab made") if new.maker else (MAX_KEPT, "of yours")
         )
-        unused = saved_clusters.untouched_mark(
-            self._paths
-        ).exists()  # our notebooks can repeat all of them
-        may_go = new.maker or saved_clusters.is_grading_lab(self._paths)
+        # If nobody has entered the lab, our notebooks can rebuild every cluster, so one is enough.
+        is_untouched = saved_clusters.untouched_mark(self._paths).exists()
+        needs_no_consent = new.maker or saved_clusters.is_grading_lab(self._paths)
         lines = []
-        for one in saved_clusters.select_surplus(kind, keep=1 if unused else most, spare=spare):
-            if not (may_go or saved_clusters.given_up_mark(self._paths, one.number).exists()):
+        for cluster in saved_clusters.select_surplus(
+            same_kind, keep=1 if is_untouched else limit, spare=spare
+        ):
+            if not (
+                needs_no_consent
+                or saved_clusters.given_up_mark(self._paths, cluster.number).exists()
+            ):
                 continue
-            remove_tree(saved_clusters.replaced_folder(self._paths) / str(one.number))
-            if not unused:
+            remove_tree(saved_clusters.replaced_folder(self._paths) / str(cluster.number))
+            if not is_untouched:
                 lines.append(
-                    f"a lab keeps {most} clusters {whose}, so that of {one.time} was removed"
+                    f"a lab keeps {limit} clusters {whose}, so that of {cluster.time} was removed"
                 )
         return lines
 
-    def _removable(self) -> list[Replaced]:
-        """The replaced clusters, without the one that comes back after an incident."""
-        own = saved_clusters.find_cluster_before_practice(self._paths)
-        return [one for one in saved_clusters.list_kept(self._paths) if one.number != own]
+    def _list_removable(self) -> list[Replaced]:
+        """Return the kept clusters, except the one that comes back after an incident."""
+        returning_number = saved_clusters.find_cluster_before_practice(self._paths)
+        return [
+            cluster
+            for cluster in saved_clusters.list_kept(self._paths)
+            if cluster.number != returning_number
+        ]
 
 
-def _is_kept(kept: Replaced) -> str:
+def _describe_kept(kept: Replaced) -> str:
+    """Return the sentence that tells the student how to get this cluster back."""
     which = "the incident's" if kept.incident else "the old"
     return f"{which} cluster is kept; `halab restore {kept.number}` brings it back"
 

@@ -16,12 +16,12 @@ from halab.lab.fence_config import FOLDER, KEY, SOCKET, STRANGER, render_fence_v
 lazy from halab.host.lab_host import Host
 
 CONF = f"{FOLDER}/fence_virt.conf"
-OTHER = f"{FOLDER}/other.xml"
+STRANGER_FILE = f"{FOLDER}/other.xml"
 #: The two processes: the daemon, and the proxy between it and libvirt. Each has a log of its name.
 DAEMON, PROXY = "fence_virtd", "power_proxy"
 #: User and group of the daemon: below the nodes' ids, and unused on the machine.
 USER = BASE - 1
-MACHINE = f"""<domain type='%s'>
+STRANGER_XML = f"""<domain type='%s'>
 <name>{STRANGER}</name>
 <uuid>00000000-0000-4000-8000-000000000007</uuid>
 <memory unit='MiB'>64</memory>
@@ -29,7 +29,7 @@ MACHINE = f"""<domain type='%s'>
 <devices><console type='pty'/></devices>
 </domain>"""
 #: By libvirt's driver: the domain's type and what it boots, and virsh's way to run a command in it.
-KINDS = {
+DRIVER_DETAILS = {
     "lxc": (
         "lxc",
         "<type>exe</type><init>/bin/true</init>",
@@ -45,14 +45,15 @@ KINDS = {
 PORT = 1229
 #: How the daemon starts: in the foreground, with its own configuration; the lab keeps the handle.
 START_DAEMON = ("/usr/sbin/fence_virtd", "-F", "-f", CONF, "-p", "/dev/null")
-#: What a handle holds: the process id, and when the process started, in ticks (proc(5), field 22 of
-#: stat). A shell writes it and becomes the process.
-REMEMBER = "echo $$ $(cut -d ' ' -f 22 /proc/$$/stat) > %s; exec "
+#: Writes a *handle*, a file with a process's id and its start in ticks (proc(5), field 22 of
+#: stat). The shell then replaces itself by the command that follows.
+WRITE_HANDLE = "echo $$ $(cut -d ' ' -f 22 /proc/$$/stat) > %s; exec "
 #: Runs a command again whenever it ends, at most once a second, and logs its exit status.
 #: fence_virtd does not ignore SIGPIPE, so its answer to a caller that has given up could kill it.
 _RESTART = """trap '' PIPE; while :; do sleep 1 & sh -c "$1"; status=$?
 echo "$(date) $0 ended with status $status, and starts again"; wait; done"""
-ALIVE = "read pid ticks < %s && test \"$(cut -d ' ' -f 22 /proc/$pid/stat)\" = $ticks"
+#: Succeeds if the process in a handle still runs.
+TEST_ALIVE = "read pid ticks < %s && test \"$(cut -d ' ' -f 22 /proc/$pid/stat)\" = $ticks"
 
 
 class FenceDaemon:
@@ -62,7 +63,7 @@ class FenceDaemon:
         self.host, self.settings = host, host.settings
 
     def define_stranger(self) -> None:
-        """Let libvirt know the machine `STRANGER`. Raises LabError."""
+        """Define the domain `STRANGER`, which the daemon must refuse. Raises LabError."""
         Hypervisor(self.settings.capabilities.libvirt_uri).define(self.stranger)
 
     def remove_stranger(self) -> None:
@@ -75,12 +76,12 @@ class FenceDaemon:
     @property
     def stranger(self) -> str:
         """The XML of a machine called `STRANGER` that is no node, for this lab's libvirt."""
-        kind, boots, _ = self._kind
-        return MACHINE % (kind, boots)
+        domain_type, os_xml, _ = self._driver_details
+        return STRANGER_XML % (domain_type, os_xml)
 
     @property
-    def _kind(self) -> tuple[str, str, str]:
-        return KINDS[self.settings.capabilities.libvirt_driver]
+    def _driver_details(self) -> tuple[str, str, str]:
+        return DRIVER_DETAILS[self.settings.capabilities.libvirt_driver]
 
     @property
     def config(self) -> str:
@@ -90,7 +91,7 @@ class FenceDaemon:
     @property
     def running(self) -> bool:
         """True while the daemon runs."""
-        return self._alive(DAEMON)
+        return self._is_alive(DAEMON)
 
     def start(self, key: bytes | None = None) -> None:
         """Start the daemon, and wait until it listens; `key` replaces the key that it had."""
@@ -100,7 +101,7 @@ class FenceDaemon:
         if self.running:
             return
         self._write(CONF, self.config.encode())
-        if not self._alive(PROXY):
+        if not self._is_alive(PROXY):
             self._start_proxy()
         user = (
             "setpriv",
@@ -113,7 +114,10 @@ class FenceDaemon:
         )
         self._spawn(DAEMON, *user, "env", "-i", f"HOME={FOLDER}", *START_DAEMON)
         eventually(
-            self._listens, within="daemon", every=0.05, what="fence_virtd listens on the bridge"
+            self._is_listening,
+            within="daemon",
+            every=0.05,
+            what="fence_virtd listens on the bridge",
         )
 
     def _start_proxy(self) -> None:
@@ -138,24 +142,24 @@ class FenceDaemon:
         self._end(DAEMON)
 
     def powers(self) -> dict[str, bool]:
-        """Try what the daemon's user may do with its libvirt socket: action -> allowed.
+        """Test what the daemon's user may do in libvirt, and return action -> allowed.
 
         The machine `STRANGER` must be defined. Raises LabError when the daemon does not run."""
         eventually(lambda: self.running, within="daemon", what="fence_virtd runs")  # it may restart
-        handle = self._handle(DAEMON)
+        handle = self._get_handle_path(DAEMON)
         owner = f"read pid ticks < {handle} && stat -c %u /proc/$pid"
         uid = self.host.check_output(owner).strip()
         uri = self.host.check_output("grep -o '[a-z]*[+:][^\"]*system[^\"]*' %s", CONF).strip()
         node = self.settings.identities[0].name
         put = "cat > %s && chmod 644 %s"
-        self.host.check_output(put, OTHER, OTHER, input=self.stranger.encode())
+        self.host.check_output(put, STRANGER_FILE, STRANGER_FILE, input=self.stranger.encode())
         virsh = f"setpriv --reuid={uid} --regid={uid} --clear-groups virsh --connect %s "
-        enter = self._kind[2]
+        enter = self._driver_details[2]
         return {
             "it is root": uid == "0",
             "look at a node": self.host.run(virsh + "domstate %s", uri, node).ok,
             "start another machine": self.host.run(virsh + "start %s", uri, STRANGER).ok,
-            "define a machine": self.host.run(virsh + "define %s", uri, OTHER).ok,
+            "define a machine": self.host.run(virsh + "define %s", uri, STRANGER_FILE).ok,
             "run a shell in a node": self.host.run(virsh + enter, uri, node).ok,
         }
 
@@ -165,7 +169,7 @@ class FenceDaemon:
         self._end(PROXY)
         self.host.run("rm -rf %s", FOLDER)
 
-    def _listens(self) -> bool:
+    def _is_listening(self) -> bool:
         sockets = self.host.run(f"ss -Hlun 'sport = {PORT}'").stdout
         return self.running and bool(sockets.strip())
 
@@ -179,28 +183,30 @@ class FenceDaemon:
 
         Its loop is an orphan from the start, so that the lab host's process 1 reaps it."""
         self._end(name)  # an earlier loop may be between two starts
-        once = REMEMBER % self._handle(name) + shlex.join(argv)
-        line = REMEMBER % self._handle(f"{name}.loop") + shlex.join(
-            ["sh", "-c", _RESTART, name, once]
+        single_run = WRITE_HANDLE % self._get_handle_path(name) + shlex.join(argv)
+        restart_loop = WRITE_HANDLE % self._get_handle_path(f"{name}.loop") + shlex.join(
+            ["sh", "-c", _RESTART, name, single_run]
         )
         log = self.settings.paths.logs / f"{name}.log"
         command = "setsid --fork sh -c %s < /dev/null >> %s 2>&1"
-        self.host.check_output(command, line, log)
+        self.host.check_output(command, restart_loop, log)
 
-    def _alive(self, name: str) -> bool:
-        return self.host.run(ALIVE % self._handle(name)).ok
+    def _is_alive(self, name: str) -> bool:
+        return self.host.run(TEST_ALIVE % self._get_handle_path(name)).ok
 
     def _end(self, name: str) -> None:
-        self._kill(f"{name}.loop", "-$pid")  # with a process that has not written its handle yet
+        """Kill a process from `_spawn`, and first the loop that would restart it."""
+        self._kill(f"{name}.loop", "-$pid")  # its group: a new child may lack a handle
         self._kill(name, "$pid")
 
     def _kill(self, name: str, target: str) -> None:
-        if not self._alive(name):
+        """Kill `target`, a shell expression of the handle's `$pid`, and wait for its end."""
+        if not self._is_alive(name):
             return
-        self.host.run(f"{ALIVE % self._handle(name)} && kill -KILL {target}")
+        self.host.run(f"{TEST_ALIVE % self._get_handle_path(name)} && kill -KILL {target}")
         eventually(
-            lambda: not self._alive(name), within="daemon", every=0.02, what=f"{name} has ended"
+            lambda: not self._is_alive(name), within="daemon", every=0.02, what=f"{name} has ended"
         )
 
-    def _handle(self, name: str) -> str:
+    def _get_handle_path(self, name: str) -> str:
         return f"{FOLDER}/{name}.pid"

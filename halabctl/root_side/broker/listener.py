@@ -23,9 +23,9 @@ from halab.host.broker import Answer, Request
 from halab.host.user_ids import STUDENTS
 
 #: The longest request, in bytes. The longest argument is a fence key: 4096 bytes, in base64.
-LONGEST = 32 * 1024
+MAX_REQUEST_BYTES = 32 * 1024
 #: Seconds in which a client must have sent its request, and then have taken its answer.
-PATIENCE = 10.0
+CLIENT_TIMEOUT = 10.0
 #: Connections that are served at the same time. Others wait in the socket's queue.
 CONNECTIONS = 64
 
@@ -52,7 +52,7 @@ class Broker(socketserver.ThreadingUnixStreamServer):
     def __init__(self, path: Path, uid: int, verbs: Mapping[str, Callable[..., object]]) -> None:
         self.verbs = {name: validate_call(function) for name, function in verbs.items()}
         self.peers = {0, uid}
-        self._free = threading.Semaphore(self.most_connections)
+        self._free_slots = threading.Semaphore(self.most_connections)
         self._path, self._uid = path, uid
         path.unlink(missing_ok=True)
         super().__init__(str(path), _Connection)
@@ -68,16 +68,16 @@ class Broker(socketserver.ThreadingUnixStreamServer):
 
         The notebooks of all labs run as one user, but those of other labs have no pid here.
         """
-        pid, uid = peer(request)
+        pid, uid = read_peer_credentials(request)
         return uid in self.peers and (pid != 0 or uid != STUDENTS.outside)
 
     def process_request(self, request: Any, client_address: Any) -> None:
         """Serve a connection in a thread of its own, once there is room for one more."""
-        self._free.acquire()
+        self._free_slots.acquire()
         try:
             super().process_request(request, client_address)
         except BaseException:  # no thread could start
-            self._free.release()
+            self._free_slots.release()
             raise
 
     def process_request_thread(self, request: Any, client_address: Any) -> None:
@@ -85,7 +85,7 @@ class Broker(socketserver.ThreadingUnixStreamServer):
         try:
             super().process_request_thread(request, client_address)
         finally:
-            self._free.release()
+            self._free_slots.release()
 
     def call(self, line: bytes) -> object:
         """Do what a request asks for, and return the verb's result.
@@ -124,7 +124,7 @@ class _Connection(socketserver.BaseRequestHandler):
             failed = LabError("the broker failed", fix="read logs/broker.log in the lab's folder")
             answer = Answer(problem=ErrorData.from_error(failed))
         with suppress(OSError):
-            self.request.settimeout(PATIENCE)
+            self.request.settimeout(CLIENT_TIMEOUT)
             self.request.sendall(answer.model_dump_json().encode() + b"\n")
             if isinstance(result, Program):
                 self.request.settimeout(None)
@@ -137,7 +137,7 @@ class _Connection(socketserver.BaseRequestHandler):
                 )
 
 
-def peer(link: socket.socket) -> tuple[int, int]:
+def read_peer_credentials(link: socket.socket) -> tuple[int, int]:
     """Return the pid and the uid of whoever is at the other end (unix(7), SO_PEERCRED).
 
     The pid is 0 when that process is invisible here.
@@ -148,16 +148,16 @@ def peer(link: socket.socket) -> tuple[int, int]:
 
 def read_line(link: socket.socket) -> bytes:
     """Read a request. Raises UsageError when it is too long, too slow or incomplete."""
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + CLIENT_TIMEOUT
     line = b""
     while b"\n" not in line:
-        if len(line) > LONGEST:
-            raise UsageError(f"the broker refused a request of more than {LONGEST} bytes")
+        if len(line) > MAX_REQUEST_BYTES:
+            raise UsageError(f"the broker refused a request of more than {MAX_REQUEST_BYTES} bytes")
         try:
             link.settimeout(max(deadline - time.monotonic(), 0.001))
-            part = link.recv(LONGEST + 1 - len(line))
+            part = link.recv(MAX_REQUEST_BYTES + 1 - len(line))
         except TimeoutError:
-            raise UsageError(f"no whole request came within {PATIENCE:g} s") from None
+            raise UsageError(f"no whole request came within {CLIENT_TIMEOUT:g} s") from None
         if not part:
             raise UsageError("the request ended before its line did")
         line += part

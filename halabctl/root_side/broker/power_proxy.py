@@ -1,7 +1,8 @@
-"""The power proxy before libvirt: its clients see domains' states, and power some off and on.
+"""A proxy for libvirt that lets the fence daemon only read states, and power nodes off and on.
 
-    python -m halabctl.root_side.broker.power_proxy SOCKET UID URI UUID…    runs as root in the lab
-    host
+    python -m halabctl.root_side.broker.power_proxy SOCKET UID URI UUID…
+
+It runs as root in the lab host.
 
 Without polkit, libvirt has no such permission: whoever may write to its socket may do everything.
 So the fence daemon has no access to that socket. It has access to the proxy's, which belongs to its
@@ -29,9 +30,13 @@ import libvirt
 import psutil
 
 LIBVIRTD = "/run/libvirt/libvirt-sock"
+#: Values in a header: libvirt's main program, its version, and the keepalive program.
 PROGRAM, VERSION, KEEPALIVE = 0x20008086, 1, 0x6B656570
+#: The kinds of messages.
 CALL, REPLY, NOTICE = 0, 1, 2
+#: The status of a reply to a call that failed.
 ERROR = 1
+#: The procedure that opens a connection to a URI.
 OPEN = 1
 #: Procedures about the connection; they name no domain.
 CONNECTION = {
@@ -55,13 +60,13 @@ LISTS = {
 }
 #: Procedures on one domain, which comes first among the arguments: name, UUID, id.
 POWER = {9: "create", 12: "destroy", 14: "XML", 196: "create with flags", 234: "destroy with flags"}
-DESTROY = (12, 234)
+DESTROY = (12, 234)  # the two procedures that cut the power
 #: Seconds from libvirt's SIGTERM to its SIGKILL, when it destroys a container.
 _GRACE = 1.6
 #: libvirt's "operation denied", from its access control, of level error (libvirt/virterror.h).
 REFUSED = (libvirt.VIR_ERR_OPERATION_DENIED, libvirt.VIR_FROM_ACCESS, libvirt.VIR_ERR_ERROR)
 #: The longest message of the protocol, in bytes.
-LONGEST = 32 * 1024 * 1024
+MAX_MESSAGE_BYTES = 32 * 1024 * 1024
 
 
 class Message(NamedTuple):
@@ -77,7 +82,7 @@ class Message(NamedTuple):
 
     @classmethod
     def parse(cls, data: bytes) -> Message:
-        """The message in the bytes that follow its length. Raises struct.error."""
+        """Parse the bytes that follow a message's length. Raises struct.error."""
         return cls._make_or_resume([*struct.unpack(">IIiiIi", data[:24]), data[24:]])
 
     @property
@@ -86,35 +91,35 @@ class Message(NamedTuple):
         return (self.program, self.version, self.kind) == (PROGRAM, VERSION, CALL)
 
 
-def allowed(message: Message, uri: str, uuids: set[UUID]) -> bool:
-    """True when libvirtd may get this message; `uri` and `uuids` are the lab's."""
+def is_allowed(message: Message, uri: str, uuids: set[UUID]) -> bool:
+    """Tell whether a message may pass to libvirtd. `uri` and `uuids` are the lab's."""
     if (message.program, message.version, message.kind) == (KEEPALIVE, VERSION, NOTICE):
         return True
     if not message.is_call:
         return False
     try:
-        return _allowed(message.procedure, message.body, uri, uuids)
+        return _is_call_allowed(message.procedure, message.body, uri, uuids)
     except struct.error, ValueError, IndexError:
         return False
 
 
-def _allowed(procedure: int, body: bytes, uri: str, uuids: set[UUID]) -> bool:
+def _is_call_allowed(procedure: int, body: bytes, uri: str, uuids: set[UUID]) -> bool:
     if procedure in CONNECTION or procedure in LISTS:
         return True
     if procedure == OPEN:
-        present, rest = struct.unpack(">I", body[:4])[0], body[4:]
-        return bool(present) and _string(rest)[0] == uri.encode()
-    return procedure in POWER and _domain(body) in uuids
+        has_uri, rest = struct.unpack(">I", body[:4])[0], body[4:]
+        return bool(has_uri) and _parse_string(rest)[0] == uri.encode()
+    return procedure in POWER and parse_domain_uuid(body) in uuids
 
 
-def _domain(body: bytes) -> UUID:
-    """The UUID of the domain that the arguments begin with. Raises struct.error, ValueError."""
-    _, rest = _string(body)
+def parse_domain_uuid(body: bytes) -> UUID:
+    """Return the UUID of the domain in the first argument. Raises struct.error, ValueError."""
+    _, rest = _parse_string(body)
     return UUID(bytes=rest[:16])
 
 
-def _string(data: bytes) -> tuple[bytes, bytes]:
-    """A string of XDR (RFC 4506, 4.11), and the bytes that follow it."""
+def _parse_string(data: bytes) -> tuple[bytes, bytes]:
+    """Return the XDR string (RFC 4506, 4.11) at the start, and the bytes that follow it."""
     (length,) = struct.unpack(">I", data[:4])
     return data[4 : 4 + length], data[4 + (length + 3) // 4 * 4 :]
 
@@ -151,38 +156,38 @@ def _power_cut(uri: str, uuid: UUID) -> Iterator[None]:
     has ended. Its SIGTERM ends the controller, which is not frozen. If we miss that, libvirt kills.
     """
     controller = freeze(uri, uuid)
-    inside = []
+    first_processes = []
     with suppress(psutil.NoSuchProcess):
-        inside = controller.children() if controller else []
+        first_processes = controller.children() if controller else []
     yield
     with suppress(psutil.NoSuchProcess, psutil.TimeoutExpired):
         if controller:
             controller.wait(_GRACE)
-        for process in inside:  # all others end with the first process (pid_namespaces(7))
+        for process in first_processes:  # all others end with the first process (pid_namespaces(7))
             process.kill()
 
 
-def refusal(message: Message) -> bytes:
-    """The answer that a client reads as libvirt's own "operation denied"."""
+def build_refusal(message: Message) -> bytes:
+    """Return a reply that the client reads as libvirt's own "operation denied"."""
     text = (
         "halabctl.root_side.broker.power_proxy: refused; a fence device may read states,"
         " and power this lab's nodes off and on"
     )
-    return failure(message, REFUSED, text)
+    return build_failure(message, REFUSED, text)
 
 
-def failure(message: Message, error: tuple[int, int, int], why: str) -> bytes:
-    """The answer to a call that failed (struct remote_error); `error` is like REFUSED."""
+def build_failure(message: Message, error: tuple[int, int, int], why: str) -> bytes:
+    """Return the reply to a failed call (struct remote_error). `error` is (code, domain, level)."""
     text = why.encode()
     explanation = struct.pack(">I", len(text)) + text + b"\0" * (-len(text) % 4)
     code, domain, level = error
     body = struct.pack(">iiI", code, domain, 1) + explanation
     body += struct.pack(">iIIIIiiI", level, 0, 0, 0, 0, 0, 0, 0)
-    return reply(message, ERROR, body)
+    return build_reply(message, ERROR, body)
 
 
-def reply(message: Message, status: int = 0, body: bytes = b"") -> bytes:
-    """The answer to a call; by default a success without results."""
+def build_reply(message: Message, status: int = 0, body: bytes = b"") -> bytes:
+    """Return the reply to a call; by default a success without results."""
     header = struct.pack(
         ">IIiiIi",
         message.program,
@@ -192,16 +197,18 @@ def reply(message: Message, status: int = 0, body: bytes = b"") -> bytes:
         message.serial,
         status,
     )
-    return framed(header + body)
+    return add_length(header + body)
 
 
-def framed(data: bytes) -> bytes:
-    """A message with its length before it."""
+def add_length(data: bytes) -> bytes:
+    """Return a message with its length in front."""
     return struct.pack(">I", len(data) + 4) + data
 
 
-def messages(read: Callable[[int], bytes], longest: int = LONGEST) -> Iterator[bytes]:
-    """Each message without its length, until the stream ends or what comes is no message."""
+def read_messages(
+    read: Callable[[int], bytes], longest: int = MAX_MESSAGE_BYTES
+) -> Iterator[bytes]:
+    """Yield each message without its length, until the stream ends or is malformed."""
     while True:
         head = read(4)
         if len(head) < 4:
@@ -224,28 +231,34 @@ class Handler(socketserver.StreamRequestHandler):
         """Forward the allowed calls and refuse the others, until the client hangs up."""
         with socket.socket(socket.AF_UNIX) as libvirtd:
             libvirtd.connect(LIBVIRTD)
-            writing = threading.Lock()
-            threading.Thread(target=self._answers, args=(libvirtd, writing), daemon=True).start()
-            for data in messages(self.rfile.read):
+            write_lock = threading.Lock()
+            threading.Thread(
+                target=self._forward_replies, args=(libvirtd, write_lock), daemon=True
+            ).start()
+            for data in read_messages(self.rfile.read):
                 message = Message.parse(data)
-                if allowed(message, self.server.uri, self.server.uuids):
+                if is_allowed(message, self.server.uri, self.server.uuids):
                     uri = self.server.uri
-                    cuts = message.procedure in DESTROY and uri.startswith("lxc")
-                    with _power_cut(uri, _domain(message.body)) if cuts else nullcontext():
-                        libvirtd.sendall(framed(data))
+                    destroys_container = message.procedure in DESTROY and uri.startswith("lxc")
+                    with (
+                        _power_cut(uri, parse_domain_uuid(message.body))
+                        if destroys_container
+                        else nullcontext()
+                    ):
+                        libvirtd.sendall(add_length(data))
                 else:
                     procedure, program = message.procedure, message.program
                     print(f"refused: procedure {procedure} of program {program:#x}", flush=True)
-                    with writing:
-                        self.wfile.write(refusal(message))
+                    with write_lock:
+                        self.wfile.write(build_refusal(message))
             libvirtd.shutdown(socket.SHUT_RDWR)
 
-    def _answers(self, libvirtd: socket.socket, writing: threading.Lock) -> None:
+    def _forward_replies(self, libvirtd: socket.socket, write_lock: threading.Lock) -> None:
         """Forward libvirtd's answers to the client."""
         try:
-            for data in messages(libvirtd.makefile("rb").read):
-                with writing:
-                    self.wfile.write(framed(data))
+            for data in read_messages(libvirtd.makefile("rb").read):
+                with write_lock:
+                    self.wfile.write(add_length(data))
         finally:
             self.connection.shutdown(socket.SHUT_RDWR)
 

@@ -1,8 +1,8 @@
-"""The cache of snapshots: disks from the ends of the chapters, for all labs with the same settings.
+"""The cache of snapshots, which all labs with the same settings share.
 
-They lie in the cache, in `FOLDER/NAME.KEY`, where only root reads them. NAME is that of kept
-disks (`halabctl.run.snapshots`), and KEY stands for the settings and the image. They come only
-from labs that nobody has entered (`halab.host.saved_clusters.untouched_mark`). All functions need root.
+A snapshot lies in the cache as `FOLDER/NAME.KEY`, where only root can read it. NAME comes from
+`halabctl.run.snapshots`, and KEY is a digest of the settings and the image. The cache only accepts
+snapshots from labs that nobody has entered. All functions need root.
 """
 
 import hashlib
@@ -24,128 +24,141 @@ from halabctl import course_digest
 from halabctl.code_folders import PACKAGES
 from halabctl.file_trees import remove_tree
 
-#: halab removes what is in it, and the cache may be a folder with a user's own files.
+#: A subfolder of its own, because halab removes files in it, and the cache may hold a user's files.
 FOLDER = "halab-reference-disks"
-#: The bytes that all states take at most. Those from before an update go first. Next go those of
+#: The most bytes that all snapshots may take. Outdated ones go first. Next go those of
 #: optional chapters, which are quickly made again, and then those that were unused the longest.
-LARGEST = 4 * 10**9
+MAX_BYTES = 4 * 10**9
 #: The settings that leave no trace on a node.
-IRRELEVANT = ("name", "state", "cache", "mirror", "course")
+IRRELEVANT_SETTINGS = ("name", "state", "cache", "mirror", "course")
 
 
-def names(host: Host) -> list[str]:
-    """Return the names of the states that fit this lab. A hand-in gets none."""
+def list_names(host: Host) -> list[str]:
+    """Return the names of the snapshots that fit this lab. A grading lab gets none."""
     if saved_clusters.is_grading_lab(host.paths):
         return []
-    found = [*_folder(host).glob(f"*.{_key(host)}"), *_borrowed(host).glob("*")]
-    return sorted(path.stem for path in found)
+    folders = [
+        *_get_cache_folder(host).glob(f"*.{_compute_key(host)}"),
+        *_get_borrowed_folder(host).glob("*"),
+    ]
+    return sorted(path.stem for path in folders)
 
 
 def borrow(host: Host, lender: Host, name: str) -> None:
-    """Let a lab use disks that another lab of the same user has kept, if the cache lacks them.
+    """Let a lab use a snapshot of another lab of the same user, if the cache lacks it.
 
     A person may have changed these disks. So this lab gives nothing to the cache either.
     """
-    kept = lender.paths.snapshots / name
-    if kept.exists() and _key(lender) == _key(host) and name not in names(host):
+    snapshot = lender.paths.snapshots / name
+    if (
+        snapshot.exists()
+        and _compute_key(lender) == _compute_key(host)
+        and name not in list_names(host)
+    ):
         saved_clusters.untouched_mark(host.paths).unlink(missing_ok=True)
-        _borrowed(host).mkdir(exist_ok=True)
-        (_borrowed(host) / name).symlink_to(kept)
+        _get_borrowed_folder(host).mkdir(exist_ok=True)
+        (_get_borrowed_folder(host) / name).symlink_to(snapshot)
 
 
 def take_over(host: Host, disks: Path) -> None:
     """Move another lab's snapshots into this lab, whose resets then prefer them to the cache's."""
     saved_clusters.untouched_mark(host.paths).unlink(missing_ok=True)
-    _borrowed(host).mkdir(mode=0o700, exist_ok=True)
-    disks.rename(_borrowed(host) / disks.name)
+    _get_borrowed_folder(host).mkdir(mode=0o700, exist_ok=True)
+    disks.rename(_get_borrowed_folder(host) / disks.name)
 
 
-def _borrowed(host: Host) -> Path:
+def _get_borrowed_folder(host: Host) -> Path:
     return host.paths.folder / "borrowed"
 
 
 @contextmanager
-def using(host: Host, name: str) -> Iterator[Path]:
-    """Give the folder of a state, which nobody removes during the block. Raises LabError."""
-    path = _folder(host) / f"{name}.{_key(host)}"
-    if (_borrowed(host) / name).exists():
-        path = (_borrowed(host) / name).resolve()
-    with _locked(host):
-        if name not in names(host):
+def use_snapshot(host: Host, name: str) -> Iterator[Path]:
+    """Yield a snapshot's folder, which nobody removes during the block. Raises LabError."""
+    path = _get_cache_folder(host) / f"{name}.{_compute_key(host)}"
+    if (_get_borrowed_folder(host) / name).exists():
+        path = (_get_borrowed_folder(host) / name).resolve()
+    with _lock_cache(host):
+        if name not in list_names(host):
             raise LabError(f"the cache has no disks {name} for this lab")
         os.utime(path)
         yield path
 
 
 def publish(host: Host) -> None:
-    """Move the disks that a lab has kept into the cache, if nobody could have changed them."""
-    if not host.settings.capabilities.private_host or not _trusted(host):
+    """Move a lab's snapshots into the cache, unless a person could have changed them."""
+    if not host.settings.capabilities.private_host or not _is_untouched(host):
         return
-    kept = _made_by_present_code(host)
-    if not kept:
+    snapshots = _list_current_snapshots(host)
+    if not snapshots:
         return
-    with _locked(host):
-        part = _folder(host) / ".part"
-        for path in kept:
-            remove_tree(part)
+    with _lock_cache(host):
+        staging = _get_cache_folder(host) / ".part"
+        for path in snapshots:
+            remove_tree(staging)
             # mv(1) keeps owners and attributes, also between two file systems.
-            if run_here("mv", str(path), str(part), timeout=600).ok and _trusted(host):
-                target = _folder(host) / f"{path.name}.{_key(host)}"
+            if run_here("mv", str(path), str(staging), timeout=600).ok and _is_untouched(host):
+                target = _get_cache_folder(host) / f"{path.name}.{_compute_key(host)}"
                 remove_tree(target)
-                os.utime(part.rename(target))
-        remove_tree(part)
-        _shrink(_folder(host))
+                os.utime(staging.rename(target))
+        remove_tree(staging)
+        _shrink(_get_cache_folder(host))
 
 
-def _trusted(host: Host) -> bool:
+def _is_untouched(host: Host) -> bool:
     return saved_clusters.untouched_mark(host.paths).exists()
 
 
-def _made_by_present_code(host: Host) -> list[Path]:
-    """The lab's whole snapshots. A lab host runs the code that it started with, also after an
-    update; so the disks that it makes then have a name that promises too much.
+def _list_current_snapshots(host: Host) -> list[Path]:
+    """Return the lab's complete snapshots since its start, or none if halab was updated since.
+
+    A lab host keeps running the old code after an update, but its snapshots would get the new
+    code's name.
     """
     started = host.paths.host_record.stat().st_mtime  # each start writes this record
     code = [path for package in PACKAGES for path in course_digest.walk_files(package)]
     if any(started < path.stat().st_mtime <= time.time() for path in code):
         return []
-    kept = sorted(host.paths.snapshots.glob("*"))
-    return [path for path in kept if not path.suffix and path.stat().st_ctime >= started]
+    snapshots = sorted(host.paths.snapshots.glob("*"))
+    return [path for path in snapshots if not path.suffix and path.stat().st_ctime >= started]
 
 
 def _shrink(folder: Path) -> None:
-    """Remove states until the others fit into LARGEST."""
-    required = tuple(one.name for one in manifests.read(NOTEBOOKS).values() if not one.optional)
-    states = [path for path in folder.iterdir() if path.is_dir()]
-    states.sort(key=lambda path: path.stat().st_mtime_ns, reverse=True)
-    present: dict[str, str] = {}  # chapter -> the NAME that was used last
-    for path in states:
-        present.setdefault(path.stem.rpartition("-")[0], path.stem)
+    """Remove the least valuable snapshots until the others fit into MAX_BYTES."""
+    required = tuple(
+        manifest.name for manifest in manifests.read(NOTEBOOKS).values() if not manifest.optional
+    )
+    snapshots = [path for path in folder.iterdir() if path.is_dir()]
+    snapshots.sort(key=lambda path: path.stat().st_mtime_ns, reverse=True)
+    latest_names: dict[str, str] = {}  # chapter -> the NAME that was used last
+    for path in snapshots:
+        latest_names.setdefault(path.stem.rpartition("-")[0], path.stem)
 
-    def worth(path: Path) -> tuple[bool, bool]:
-        return path.stem in present.values(), path.name.startswith(required)
+    def rank(path: Path) -> tuple[bool, bool]:
+        return path.stem in latest_names.values(), path.name.startswith(required)
 
     total = 0
-    for path in sorted(states, key=worth, reverse=True):
+    for path in sorted(snapshots, key=rank, reverse=True):
         size = saved_clusters.measure_size(path)
-        if total + size > LARGEST:
+        if total + size > MAX_BYTES:
             remove_tree(path)
         else:
             total += size
 
 
-def _key(host: Host) -> str:
-    """NAME stands for halab's code. The version in the record stays as it is after an update."""
+def _compute_key(host: Host) -> str:
+    """Return a digest of the lab's settings and image. NAME already covers halab's code."""
     record = host.record
-    settings = {key: value for key, value in record.settings.items() if key not in IRRELEVANT}
-    about = [settings, record.image_digest, record.machine_image]
-    return hashlib.sha256(json.dumps(about, sort_keys=True).encode()).hexdigest()[:12]
+    settings = {
+        key: value for key, value in record.settings.items() if key not in IRRELEVANT_SETTINGS
+    }
+    ingredients = [settings, record.image_digest, record.machine_image]
+    return hashlib.sha256(json.dumps(ingredients, sort_keys=True).encode()).hexdigest()[:12]
 
 
-def _folder(host: Host) -> Path:
+def _get_cache_folder(host: Host) -> Path:
     return host.settings.cache / FOLDER
 
 
-def _locked(host: Host) -> AbstractContextManager[object]:
-    _folder(host).mkdir(mode=0o700, exist_ok=True)
-    return lock_or_wait(_folder(host) / ".lock", lambda: None)
+def _lock_cache(host: Host) -> AbstractContextManager[object]:
+    _get_cache_folder(host).mkdir(mode=0o700, exist_ok=True)
+    return lock_or_wait(_get_cache_folder(host) / ".lock", lambda: None)

@@ -13,21 +13,21 @@ lazy from halab.core.settings import Identity
 lazy from halab.lab.engines.base import Engine
 
 #: Bytes that the nodes leave to the machine; half of what is free at the start, where that is less.
-LEFT = 256 << 20
+RESERVE_BYTES = 256 << 20
 #: Seconds between two measurements. A fast disk takes 200 MB in this time.
-EVERY = 0.1
+POLL_INTERVAL = 0.1
 
 
 def watch(engine: Engine, ended: threading.Event) -> None:
     """Pause a node each time that too little space is left, until `ended` is set."""
     state = engine.host.settings.state
-    least = min(LEFT, shutil.disk_usage(state).free // 2)
-    while not ended.wait(EVERY):
+    threshold = min(RESERVE_BYTES, shutil.disk_usage(state).free // 2)
+    while not ended.wait(POLL_INTERVAL):
         free = shutil.disk_usage(state).free
         with suppress(HalabError):  # such as a node that has just ended
-            if free < least and pause_largest(engine):
+            if free < threshold and pause_largest(engine):
                 print(f"{free >> 20} MiB are left on the disk of {state}", flush=True)
-                least = free  # only a node that still writes makes it less
+                threshold = free  # pause the next node only if the space shrinks further
 
 
 def pause_largest(engine: Engine) -> bool:
@@ -37,14 +37,14 @@ def pause_largest(engine: Engine) -> bool:
     if not running:
         return False
 
-    def size(node: Identity) -> int:
-        """What the node's disk takes, in KiB (du(1))."""
+    def measure_disk(node: Identity) -> int:
+        """Return the size of the node's disk, in KiB (du(1))."""
         folder = engine.host.settings.paths.nodes / node.name
         # du fails when a file is gone before it looks, and prints a sum all the same.
         printed = engine.host.run("du --summarize %s", folder).stdout.split()
         return int(printed[0]) if printed else 0
 
-    largest = max(running, key=size)
+    largest = max(running, key=measure_disk)
     engine.suspend(largest)
     print(f"{largest.name} is paused, because it fills the disk", flush=True)
     return True

@@ -41,9 +41,9 @@ from halabctl.root_side.broker.fence_daemon import FenceDaemon
 from halabctl.root_side.broker.listener import Broker, Program
 from halabctl.root_side.broker.space_guard import watch
 from halabctl.root_side.broker.virsh_socket import VirshSocket
-from halabctl.root_side.engines.selection import engine_for
-from halabctl.root_side.isolation.student_namespaces import OPEN
-from halabctl.root_side.supervisor import recorded
+from halabctl.root_side.engines.selection import make_engine
+from halabctl.root_side.isolation.student_namespaces import FILTERED_LIBVIRT_FOLDER
+from halabctl.root_side.supervisor import read_record_and_settings
 
 #: A private key as OpenSSH writes it (PROTOCOL.key), and a public one (sshd(8), AUTHORIZED_KEYS).
 PrivateKey = Annotated[
@@ -56,7 +56,7 @@ PrivateKey = Annotated[
 ]
 PublicKey = Annotated[str, Field(max_length=100, pattern=r"^ssh-ed25519 [A-Za-z0-9+/=]+$")]
 #: A chapter and a digest, as `halabctl.run.snapshots` names snapshots.
-KeptName = Annotated[str, Field(pattern=rf"^{manifests.NAME}-[0-9a-f]{{12}}$")]
+SnapshotName = Annotated[str, Field(pattern=rf"^{manifests.NAME}-[0-9a-f]{{12}}$")]
 #: A chapter, and a check's id, as reports name them.
 ChapterName = Annotated[str, Field(pattern=rf"^{manifests.NAME}$")]
 CheckName = Annotated[
@@ -64,7 +64,7 @@ CheckName = Annotated[
 ]
 #: The largest number of copies of the nodes' disks, and the free space that the machine must have
 #: before another copy, in bytes. Without these limits, a notebook could fill the machine's disk.
-MOST_KEPT, ROOM = 16, 10 * 10**9
+MAX_SNAPSHOTS, MIN_FREE_BYTES = 16, 10 * 10**9
 #: The name of a process. It begins like no option.
 ProgramName = Annotated[str, Field(max_length=64, pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]*$")]
 #: The fence device's key, in base64 (fence_xvm(8): at most 4096 bytes).
@@ -88,44 +88,44 @@ class Verbs:
 
     def __init__(self, host: Host) -> None:
         self._host, self._settings = host, host.settings
-        self._engine = engine_for(host)
+        self._engine = make_engine(host)
         self._fence = FenceDaemon(host)
         self._nodes = {node.name: node for node in host.settings.identities}
         self.keeper = Keeper(self._engine, self._fence)
         # A node that starts while its disk is made could lead root's files elsewhere.
-        self._disks = self.keeper.lock
+        self._disk_lock = self.keeper.lock
 
-    def _node(self, name: str) -> Identity:
-        """The node of that name. Raises UsageError for any other text."""
+    def _find_node(self, name: str) -> Identity:
+        """Return the node of that name. Raises UsageError for any other text."""
         if name not in self._nodes:
             raise make_unknown_name_error("node", name, self._nodes)
         return self._nodes[name]
 
     @contextmanager
-    def _unplugged(self, *nodes: Identity) -> Iterator[None]:
-        """Keep these nodes off while root writes to their disks. The caller holds `_disks`.
+    def _keep_off(self, *nodes: Identity) -> Iterator[None]:
+        """Keep these nodes off while root writes to their disks. Hold `_disk_lock` for this.
 
         The fence device starts nodes without that lock, but none that libvirt does not know.
         """
         if not self._settings.capabilities.makes_nodes:
             raise make_unsupported_error(self._settings.engine, "change disks")
-        known = [node for node in nodes if self._engine.state(node) is not NodeState.ABSENT]
+        defined = [node for node in nodes if self._engine.state(node) is not NodeState.ABSENT]
         try:
-            for node in known:
+            for node in defined:
                 self._engine.power_off(node)
                 self._engine.undefine(node)
                 self._engine.power_off(node)  # the fence device may have been faster
             yield
         finally:
-            for node in known:
+            for node in defined:
                 self._engine.define(node)
 
     @contextmanager
-    def _copying(self) -> Iterator[None]:
-        """The same while copies replace all disks. They are no cluster until a node has them."""
+    def _keep_off_for_copy(self) -> Iterator[None]:
+        """Keep all nodes off while a snapshot replaces their disks, and mark unused copies."""
         nodes = self._nodes.values()
         is_empty = all(self._engine.state(node) is NodeState.ABSENT for node in nodes)
-        with self._unplugged(*nodes):
+        with self._keep_off(*nodes):
             self._forget_faults()
             if is_empty:
                 saved_clusters.copying_mark(self._settings.paths).touch()
@@ -143,57 +143,57 @@ class Verbs:
         self, node: str, host_key: PrivateKey, user_key: PublicKey, configured: bool
     ) -> None:
         """Make a fresh disk that carries these keys."""
-        with self._disks, self._unplugged(self._node(node)):
-            self._engine.make_disk(self._node(node), host_key, user_key, configured=configured)
+        with self._disk_lock, self._keep_off(self._find_node(node)):
+            self._engine.make_disk(self._find_node(node), host_key, user_key, configured=configured)
 
     def remove_disk(self, node: str) -> None:
         """Forget what the node wrote."""
-        with self._disks, self._unplugged(self._node(node)):
+        with self._disk_lock, self._keep_off(self._find_node(node)):
             self._forget_faults()
-            self._engine.remove_disk(self._node(node))
+            self._engine.remove_disk(self._find_node(node))
 
-    def keep_disks(self, name: KeptName) -> None:
+    def keep_disks(self, name: SnapshotName) -> None:
         """Keep copies of all nodes' disks. Raises LabError if the machine's disk could get full."""
-        with self._disks:
-            # This chapter's copies from before an update would use up the limit.
+        with self._disk_lock:
+            # Remove this chapter's outdated snapshots, whose names differ in the 12-digit digest.
             for old in self._settings.paths.snapshots.glob(f"{name[:-12]}*"):
                 if old.name != name:
                     remove_tree(old)
             others = set(self._engine.kept_disks()) - {name}
-            if len(others) >= MOST_KEPT:
-                message = f"a lab keeps at most {MOST_KEPT} copies of its disks"
+            if len(others) >= MAX_SNAPSHOTS:
+                message = f"a lab keeps at most {MAX_SNAPSHOTS} copies of its disks"
                 raise LabError(message, fix="halab down")
-            if shutil.disk_usage(self._settings.state).free < ROOM:
-                raise LabError(f"less than {ROOM // 10**9} GB of disk space is free")
+            if shutil.disk_usage(self._settings.state).free < MIN_FREE_BYTES:
+                raise LabError(f"less than {MIN_FREE_BYTES // 10**9} GB of disk space is free")
             self._engine.keep_disks(name)
 
     def kept_disks(self) -> list[str]:
         """Return the names under which disks are kept."""
         return self._engine.kept_disks()
 
-    def restore_disks(self, name: KeptName) -> None:
+    def restore_disks(self, name: SnapshotName) -> None:
         """Replace all nodes' disks by kept ones."""
-        with self._disks:
+        with self._disk_lock:
             if name not in self._engine.kept_disks():
                 raise LabError(f"this lab has kept no disks {name}")
-            with self._copying():
+            with self._keep_off_for_copy():
                 self._engine.restore_disks(name)
 
     def define(self, node: str) -> None:
         """Let libvirt know the machine."""
-        with self._disks:
-            identity = self._node(node)
+        with self._disk_lock:
+            identity = self._find_node(node)
             saved_clusters.copying_mark(self._settings.paths).unlink(missing_ok=True)
             self._engine.define(identity)
         self.keeper.save()
 
     def console(self, node: str) -> Program:
         """Open the machine's console."""
-        return Program(self._engine.console_program(self._node(node)))
+        return Program(self._engine.console_program(self._find_node(node)))
 
     def undefine(self, node: str) -> None:
         """Let libvirt forget the machine."""
-        self._engine.undefine(self._node(node))
+        self._engine.undefine(self._find_node(node))
         self.keeper.save()
 
     def remove_others(self) -> None:
@@ -202,24 +202,23 @@ class Verbs:
 
     def start(self, node: str) -> None:
         """Power on."""
-        with self._disks:
-            self._engine.start(self._node(node))
+        with self._disk_lock:
+            self._engine.start(self._find_node(node))
 
     def power_off(self, node: str) -> None:
         """Cut the power."""
-        self._engine.power_off(self._node(node))
+        self._engine.power_off(self._find_node(node))
         predictions.record_power_cut(self._settings)
 
     def suspend(self, node: str) -> None:
         """Stop the node's clock."""
-        self._engine.suspend(self._node(node))
+        self._engine.suspend(self._find_node(node))
 
     def resume(self, node: str) -> None:
         """Let a paused node run on."""
-        self._engine.resume(self._node(node))
+        self._engine.resume(self._find_node(node))
 
-    # -- whole clusters (`Keeper`, `halabctl.root_side.broker.snapshot_cache`)
-    # -------------------------------
+    # -- whole clusters (`Keeper`, `snapshot_cache`) --------------------------------------------
 
     def save_cluster(self) -> None:
         """Write out all that the end of the lab host would lose."""
@@ -255,15 +254,19 @@ class Verbs:
 
     def reference_disks(self) -> list[str]:
         """Return the names of the disks that the cache has for this lab."""
-        return snapshot_cache.names(self._host)
+        return snapshot_cache.list_names(self._host)
 
     def take_reference_disks(
-        self, name: KeptName, host_keys: dict[str, PrivateKey], user_key: PublicKey
+        self, name: SnapshotName, host_keys: dict[str, PrivateKey], user_key: PublicKey
     ) -> None:
         """Replace all nodes' disks by those of the cache, with these keys on them."""
         if host_keys.keys() != self._nodes.keys():
             raise UsageError("every node needs a host key, and no other machine gets one")
-        with self._disks, snapshot_cache.using(self._host, name) as folder, self._copying():
+        with (
+            self._disk_lock,
+            snapshot_cache.use_snapshot(self._host, name) as folder,
+            self._keep_off_for_copy(),
+        ):
             self._engine.restore_disks(str(folder))
             for node in self._nodes.values():
                 key = host_keys[node.name]
@@ -274,15 +277,15 @@ class Verbs:
 
     def state(self, node: str) -> NodeState:
         """Return what the engine sees of the node."""
-        return self._engine.state(self._node(node))
+        return self._engine.state(self._find_node(node))
 
     def addresses(self, node: str) -> dict[str, Place] | None:
         """Return the addresses that the node's kernel holds."""
-        return self._engine.addresses(self._node(node))
+        return self._engine.addresses(self._find_node(node))
 
     def runs(self, node: str, program: ProgramName) -> bool | None:
         """Tell whether a process of that name runs there."""
-        return self._engine.runs(self._node(node), program)
+        return self._engine.runs(self._find_node(node), program)
 
     def observe(self, address: IPv4Address, every: Interval) -> Program:
         """Report who holds an address, until the client hangs up."""
@@ -290,19 +293,19 @@ class Verbs:
 
     def own_files(self, node: str) -> list[str]:
         """Return the paths of the files on the node's own disk."""
-        return self._engine.own_files(self._node(node))
+        return self._engine.own_files(self._find_node(node))
 
     def packet_filter(self, node: str) -> str:
         """Return the rules in the node's kernel."""
-        return self._engine.packet_filter(self._node(node))
+        return self._engine.packet_filter(self._find_node(node))
 
     def diagnose(self, node: str) -> str:
         """Return what the node's processes are doing, and the end of its log."""
-        return self._engine.diagnose(self._node(node))
+        return self._engine.diagnose(self._find_node(node))
 
     def screenshot(self, node: str) -> str:
         """Return the node's screen as a PNG, in base64."""
-        return base64.b64encode(self._engine.screenshot(self._node(node))).decode()
+        return base64.b64encode(self._engine.screenshot(self._find_node(node))).decode()
 
     # -- predict and grade ----------------------------------------------------------------------
 
@@ -320,8 +323,8 @@ class Verbs:
         only: Annotated[list[CheckName], Field(max_length=100)],
     ) -> Program:
         """Run the checks of these chapters, and print the verdicts."""
-        some = [f"--only={check}" for check in only]
-        return Program(build_python_command("halabctl.checker.service", *chapters, *some))
+        only_options = [f"--only={check}" for check in only]
+        return Program(build_python_command("halabctl.checker.service", *chapters, *only_options))
 
     def replay(self) -> Program:
         """Read a hand-in, grade it in a second lab, and print the outcome."""
@@ -346,7 +349,7 @@ class Verbs:
 
     def fence_start(self, key: FenceKey | None) -> None:
         """Start the daemon, with a new key or the one that it had."""
-        with self._disks:  # or the keeper could record half a key, or start the daemon, too
+        with self._disk_lock:  # or the keeper could record half a key, or start the daemon, too
             self._fence.start(key)
         self.keeper.save()
 
@@ -375,12 +378,12 @@ class Verbs:
         self._fence.remove_stranger()
 
 
-def table(host: Host) -> dict[str, Callable[..., object]]:
+def build_verb_table(host: Host) -> dict[str, Callable[..., object]]:
     """Return the verbs of a lab by name."""
-    return _by_name(Verbs(host))
+    return _index_verbs(Verbs(host))
 
 
-def _by_name(verbs: Verbs) -> dict[str, Callable[..., object]]:
+def _index_verbs(verbs: Verbs) -> dict[str, Callable[..., object]]:
     return {name: getattr(verbs, name) for name in vars(Verbs) if not name.startswith("_")}
 
 
@@ -390,17 +393,17 @@ def _offer_libvirt(host: Host, verbs: dict[str, Callable[..., object]]) -> None:
     nodes = {UUID(node.uuid): node.name for node in settings.identities}
     sockets = {virsh_address.get_socket_path(settings): nodes}
     if record.has_two_sides:
-        sockets[OPEN / Path(LIBVIRT_READ_ONLY).name] = {}
-    for path, switched in sockets.items():
+        sockets[FILTERED_LIBVIRT_FOLDER / Path(LIBVIRT_READ_ONLY).name] = {}
+    for path, switchable_nodes in sockets.items():
         uri = settings.capabilities.libvirt_uri
-        server = VirshSocket(path, record.student, verbs, uri, switched)
+        server = VirshSocket(path, record.student, verbs, uri, switchable_nodes)
         threading.Thread(target=server.serve_forever, daemon=True).start()
 
 
 def main() -> None:
     """Serve until killed."""
     paths = LabPaths(Path(sys.argv[1]))
-    record, settings = recorded(paths)
+    record, settings = read_record_and_settings(paths)
     os.environ |= {
         INSIDE_VARIABLE: settings.name,
         SCALE_VARIABLE: str(settings.timeout_scale),
@@ -412,12 +415,12 @@ def main() -> None:
     host = Host(settings)
     verbs = Verbs(host)
     if settings.capabilities.makes_nodes:
-        over = threading.Event()  # never set: the threads end with this process
-        threading.Thread(target=verbs.keeper.watch, args=(over,), daemon=True).start()
-        threading.Thread(target=watch, args=(engine_for(host), over), daemon=True).start()
-        threading.Thread(target=incident_record.watch, args=(settings, over), daemon=True).start()
-        _offer_libvirt(host, _by_name(verbs))
-    with Broker(paths.starting_broker, record.student, _by_name(verbs)) as broker:
+        ended = threading.Event()  # never set: the threads end with this process
+        threading.Thread(target=verbs.keeper.watch, args=(ended,), daemon=True).start()
+        threading.Thread(target=watch, args=(make_engine(host), ended), daemon=True).start()
+        threading.Thread(target=incident_record.watch, args=(settings, ended), daemon=True).start()
+        _offer_libvirt(host, _index_verbs(verbs))
+    with Broker(paths.starting_broker, record.student, _index_verbs(verbs)) as broker:
         broker.serve_forever()
 
 

@@ -23,8 +23,14 @@ from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError
 from halab.host.lab_host import LIBVIRT_READ_ONLY
 from halabctl.root_side.broker import power_proxy
-from halabctl.root_side.broker.listener import LONGEST, Broker
-from halabctl.root_side.broker.power_proxy import Message, failure, framed, messages, reply
+from halabctl.root_side.broker.listener import MAX_REQUEST_BYTES, Broker
+from halabctl.root_side.broker.power_proxy import (
+    Message,
+    add_length,
+    build_failure,
+    build_reply,
+    read_messages,
+)
 
 #: The verbs for libvirt's procedures "create" and "destroy".
 VERBS = {9: "start", 12: "power_off"}
@@ -86,13 +92,13 @@ class VirshSocket(Broker):
         self.RequestHandlerClass = _Connection
         self.uri, self.nodes = uri, nodes
 
-    def passes(self, call: Message) -> bool:
-        """True if libvirt's read-only socket may get this message."""
+    def can_pass(self, call: Message) -> bool:
+        """Tell whether this message may pass to libvirt's read-only socket."""
         is_query = call.is_call and call.procedure in QUERIES
-        return is_query or power_proxy.allowed(call, self.uri, set())
+        return is_query or power_proxy.is_allowed(call, self.uri, set())
 
-    def refusal(self, call: Message) -> bytes:
-        """The answer to a message that neither passes nor switches a node."""
+    def build_refusal(self, call: Message) -> bytes:
+        """Return the error reply to a message that neither passes nor switches a node."""
         if call.is_call and call.procedure == power_proxy.OPEN:
             why = f"notebooks can connect only to the lab's own libvirt, {self.uri}"
         else:
@@ -100,13 +106,13 @@ class VirshSocket(Broker):
             if self.nodes:
                 why += ", besides `virsh start` and `virsh destroy` without options"
             why += ", and none to the rest of libvirt"
-        return failure(call, power_proxy.REFUSED, f"operation forbidden: {why}")
+        return build_failure(call, power_proxy.REFUSED, f"operation forbidden: {why}")
 
-    def node_to_switch(self, call: Message) -> str | None:
-        """The node that this message starts or destroys; None for any other message."""
+    def find_node_to_switch(self, call: Message) -> str | None:
+        """Return the node that this message starts or destroys; None for any other message."""
         if call.is_call and call.procedure in VERBS:
             with suppress(struct.error, ValueError):
-                return self.nodes.get(power_proxy._domain(call.body))
+                return self.nodes.get(power_proxy.parse_domain_uuid(call.body))
         return None
 
     def switch(self, call: Message, node: str) -> bytes:
@@ -117,15 +123,15 @@ class VirshSocket(Broker):
             is_on = self.verbs["state"](node) in (NodeState.RUNNING, NodeState.PAUSED)
             if is_on == (verb == "start"):
                 why = f"domain is {'already' if is_on else 'not'} running"
-                return failure(call, INVALID, f"Requested operation is not valid: {why}")
+                return build_failure(call, INVALID, f"Requested operation is not valid: {why}")
             self.verbs[verb](node)
         except HalabError as error:
-            return failure(call, FAILED, error.one_line)
+            return build_failure(call, FAILED, error.one_line)
         except Exception:
             traceback.print_exc()
             text = "the broker failed; read logs/broker.log in the lab's folder"
-            return failure(call, FAILED, text)
-        return reply(call)
+            return build_failure(call, FAILED, text)
+        return build_reply(call)
 
 
 class _Connection(socketserver.StreamRequestHandler):
@@ -135,41 +141,41 @@ class _Connection(socketserver.StreamRequestHandler):
 
     def handle(self) -> None:
         """Serve until the client or libvirtd hangs up."""
-        self._writing, self._switching = threading.Lock(), threading.Lock()
+        self._write_lock, self._switch_lock = threading.Lock(), threading.Lock()
         with suppress(OSError), socket.socket(socket.AF_UNIX) as libvirtd:
             libvirtd.connect(LIBVIRT_READ_ONLY)
-            threading.Thread(target=self._answers, args=(libvirtd,), daemon=True).start()
+            threading.Thread(target=self._forward_replies, args=(libvirtd,), daemon=True).start()
             try:
-                self._calls(libvirtd)
+                self._serve_calls(libvirtd)
             finally:
-                with self._switching:  # a verb counts as a connection until it ends
+                with self._switch_lock:  # a verb counts as a connection until it ends
                     libvirtd.shutdown(socket.SHUT_RDWR)
 
-    def _calls(self, libvirtd: socket.socket) -> None:
-        for data in messages(self.rfile.read, LONGEST):
+    def _serve_calls(self, libvirtd: socket.socket) -> None:
+        for data in read_messages(self.rfile.read, MAX_REQUEST_BYTES):
             call = Message.parse(data)
-            if node := self.server.node_to_switch(call):
+            if node := self.server.find_node_to_switch(call):
                 # In a thread, because both ends hang up if their keepalives get no answer.
-                self._switching.acquire()
+                self._switch_lock.acquire()
                 threading.Thread(target=self._switch, args=(call, node), daemon=True).start()
-            elif self.server.passes(call):
-                libvirtd.sendall(framed(data))
+            elif self.server.can_pass(call):
+                libvirtd.sendall(add_length(data))
             else:
-                self._send(self.server.refusal(call))
+                self._send(self.server.build_refusal(call))
 
     def _switch(self, call: Message, node: str) -> None:
         try:
             self._send(self.server.switch(call, node))
         finally:
-            self._switching.release()
+            self._switch_lock.release()
 
-    def _answers(self, libvirtd: socket.socket) -> None:
+    def _forward_replies(self, libvirtd: socket.socket) -> None:
         with suppress(OSError), libvirtd.makefile("rb") as answers:
-            for data in messages(answers.read):
-                self._send(framed(data))
+            for data in read_messages(answers.read):
+                self._send(add_length(data))
         with suppress(OSError):
             self.connection.shutdown(socket.SHUT_RDWR)
 
     def _send(self, data: bytes) -> None:
-        with self._writing, suppress(OSError):
+        with self._write_lock, suppress(OSError):
             self.connection.sendall(data)

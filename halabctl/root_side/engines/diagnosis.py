@@ -1,4 +1,4 @@
-"""Why a node does not boot, as far as root sees it from the lab host."""
+"""Describe what a node does when it fails to boot, as far as root sees it from the lab host."""
 
 import time
 from contextlib import suppress
@@ -11,7 +11,7 @@ from halab.core.capabilities import Capabilities
 #: libvirt keeps `DRIVER/NODE.pid` and `DRIVER/NODE.log` in these folders.
 RUN, LOGS = Path("/run/libvirt"), Path("/var/log/libvirt")
 #: Seconds over which we measure the use of the processor.
-SAMPLE = 0.3
+SAMPLE_SECONDS = 0.3
 #: How many processes and lines of the log we show, and how many characters of each line.
 PROCESSES, LINES, WIDTH = 8, 5, 200
 
@@ -20,7 +20,7 @@ def diagnose(capabilities: Capabilities, node: str) -> str:
     """Tell what the node's processes are doing, and quote the end of libvirt's log of it."""
     driver, lines = capabilities.libvirt_driver, []
     if capabilities.private_host:  # the machine's own libvirtd has process ids that we cannot see
-        lines += _processes(RUN / driver / f"{node}.pid") or ["it has no process"]
+        lines += _describe_processes(RUN / driver / f"{node}.pid") or ["it has no process"]
     with suppress(OSError):
         log = (LOGS / driver / f"{node}.log").read_text(errors="replace")
         if last := log.strip().splitlines()[-LINES:]:
@@ -29,7 +29,7 @@ def diagnose(capabilities: Capabilities, node: str) -> str:
     return "\n".join("".join(filter(str.isprintable, line))[:WIDTH] for line in lines)
 
 
-def _processes(pid_file: Path) -> list[str]:
+def _describe_processes(pid_file: Path) -> list[str]:
     """Describe the process that runs a node, and the first ones that it has started."""
     try:
         first = psutil.Process(int(pid_file.read_text()))
@@ -39,7 +39,7 @@ def _processes(pid_file: Path) -> list[str]:
     for process in processes:
         with suppress(psutil.Error):
             process.cpu_percent()  # the next call measures from here
-    time.sleep(SAMPLE)
+    time.sleep(SAMPLE_SECONDS)
     lines = []
     for process in processes:
         with suppress(psutil.Error):

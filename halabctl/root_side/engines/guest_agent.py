@@ -46,18 +46,18 @@ def run(domain: libvirt.virDomain, *argv: str, timeout: float) -> Result | None:
 
 
 def parse(name: str, argv: tuple[str, ...], status: object) -> Result | None:
-    """The result of a program that has ended, from the agent's answer to guest-exec-status.
+    """Return a program's result from the agent's answer to guest-exec-status.
 
     None: a signal ended the program, or this is no such answer.
     """
     try:
-        found = _Status.model_validate(status)
+        parsed = _Status.model_validate(status)
     except ValidationError:
         return None
-    if found.exitcode is None:
+    if parsed.exitcode is None:
         return None
-    out, err = found.out.decode(errors="replace"), found.err.decode(errors="replace")
-    return Result(f"{name} agent", " ".join(argv), found.exitcode, out, err)
+    out, err = parsed.out.decode(errors="replace"), parsed.err.decode(errors="replace")
+    return Result(f"{name} agent", " ".join(argv), parsed.exitcode, out, err)
 
 
 def _ask(domain: libvirt.virDomain, timeout: float, command: str, **arguments: object) -> Any:

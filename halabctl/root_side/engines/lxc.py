@@ -119,9 +119,9 @@ mkdir -p "$disk"
 cp --archive --reflink=auto "$kept/${{disk##*/}}/upper" "$disk/"
 """
 #: Seconds that copying all disks may take.
-COPYING = 300
+COPY_TIMEOUT = 300
 #: How often a container is started until libvirtd hears its monitor.
-STARTS = 5
+MAX_STARTS = 5
 
 
 class Lxc(ContainerDomains, Engine):
@@ -132,7 +132,7 @@ class Lxc(ContainerDomains, Engine):
     def write_disk(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
         """Write the files into the upper layer, and mount the overlay. Raises LabError."""
         self.remove_disk(node)
-        lines = self._names(node)
+        lines = self._build_script_header(node)
         lines.append('mkdir -p "$disk"')
         lines.append(OWN_FILE_SYSTEM)
         lines.append('mkdir -p "$upper" "$work" "$root"')
@@ -143,7 +143,7 @@ class Lxc(ContainerDomains, Engine):
             lines.append(f"chmod {mode:o} {target}")
         lines.append(f'chown -R {BASE}:{BASE} "$disk"')
         lines += [MOUNT, SYNC]
-        self._script(f"make the disk of {node.name}", lines)
+        self._run_or_raise(f"make the disk of {node.name}", lines)
 
     def remove_disk(self, node: Identity) -> None:
         """Unmount the overlay and remove the upper layer; safe when there is none.
@@ -176,7 +176,7 @@ class Lxc(ContainerDomains, Engine):
 
     def attach_disk(self, node: Identity) -> None:
         """Check and mount the node's file system, and then the overlay."""
-        result = self._run([*self._names(node), ATTACH, MOUNT])
+        result = self._run_script([*self._build_script_header(node), ATTACH, MOUNT])
         if result.status == _DAMAGED:
             raise self._make_damaged_error(node, result.stderr)
         if result.status == _NO_LOOP_DEVICE:
@@ -201,69 +201,73 @@ class Lxc(ContainerDomains, Engine):
 
     def replace_files(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
         """Write through the overlay; each file keeps its owner and its mode."""
-        lines = self._names(node)
-        with _without_links(self.disk(node)["root"]) as root:
+        lines = self._build_script_header(node)
+        with _open_without_links(self.disk(node)["root"]) as root:
             for path, (text, _) in files.items():
                 lines.append(f"cat > {root}{shlex.quote(path)} <<'{END}'\n{text.rstrip()}\n{END}")
-            self._script(f"write the keys of {node.name}", [*lines, SYNC])
+            self._run_or_raise(f"write the keys of {node.name}", [*lines, SYNC])
 
     def own_files(self, node: Identity) -> list[str]:
         """List the files in the upper layer: those of `write_disk`, and those written since."""
         upper = self.disk(node)["upper"]
-        found = self.host.check_output("cd %s && find . -type f -printf '/%%P\n'", upper)
-        return sorted(found.splitlines())
+        output = self.host.check_output("cd %s && find . -type f -printf '/%%P\n'", upper)
+        return sorted(output.splitlines())
 
     def keep_disks(self, name: str) -> None:
         """Copy the upper layers, while the nodes run on.
 
         A file that goes meanwhile is an error, as no room is: the copy would not be whole.
         """
-        kept = self._kept / name
-        part, what = f"{kept}.part", "keep the disks"
+        snapshot = self._snapshots / name
+        part, what = f"{snapshot}.part", "keep the disks"
         try:
-            self._script(what, [quote("rm -rf %s %s && mkdir -p %s", part, kept, part)])
+            self._run_or_raise(what, [quote("rm -rf %s %s && mkdir -p %s", part, snapshot, part)])
             for node in self.host.settings.identities:
                 # The node could turn a folder into a link while cp(1) is in it.
                 folder = self.host.settings.paths.nodes / node.name
-                with _without_links(folder) as disk, _without_links(part) as copy:
-                    names = quote("disk=%s kept=%s", disk, f"{copy}/{node.name}")
-                    self._script(what, ["set -e", names, KEEP])
-            self._script(what, [quote("mv %s %s", part, kept)])
+                with _open_without_links(folder) as disk, _open_without_links(part) as copy:
+                    variables = quote("disk=%s kept=%s", disk, f"{copy}/{node.name}")
+                    self._run_or_raise(what, ["set -e", variables, KEEP])
+            self._run_or_raise(what, [quote("mv %s %s", part, snapshot)])
         except LabError:
             self.host.run("rm -rf %s", part)
             raise
 
     def kept_disks(self) -> list[str]:
-        """List the copies."""
-        return self.host.run("ls %s", self._kept).stdout.split()
+        """Return the names of the lab's snapshots."""
+        return self.host.run("ls %s", self._snapshots).stdout.split()
 
     def restore_disks(self, name: str) -> None:
         """Copy the upper layers back, and mount the overlays."""
-        lines = [f"kept={shlex.quote(str(self._kept / name))}"]
+        lines = [f"kept={shlex.quote(str(self._snapshots / name))}"]
         for node in self.host.settings.identities:
             self.remove_disk(node)
-            lines += [*self._names(node), RESTORE, 'rm -rf "$work"; mkdir -p "$work" "$root"']
+            lines += [
+                *self._build_script_header(node),
+                RESTORE,
+                'rm -rf "$work"; mkdir -p "$work" "$root"',
+            ]
             lines += [f'chown {BASE}:{BASE} "$work" "$root"', MOUNT, SYNC]
-        self._script("restore the disks", lines)
+        self._run_or_raise("restore the disks", lines)
 
     @property
-    def _kept(self) -> PurePosixPath:
+    def _snapshots(self) -> PurePosixPath:
         return PurePosixPath(self.host.settings.paths.snapshots)
 
-    def _names(self, node: Identity) -> list[str]:
-        """Lines of a script that give the parts of a node's disk their names."""
+    def _build_script_header(self, node: Identity) -> list[str]:
+        """Return the first lines of a script, which set a variable for each part of the disk."""
         parts = [f"{part}={shlex.quote(path)}" for part, path in self.disk(node).items()]
         return ["set -e", *parts, 'disk=$(dirname "$upper")']
 
-    def _script(self, what: str, lines: list[str]) -> None:
+    def _run_or_raise(self, what: str, lines: list[str]) -> None:
         """Run a shell script in the lab host. Raises LabError; `what` completes "could not …"."""
-        result = self._run(lines)
+        result = self._run_script(lines)
         if not result.ok:
             raise LabError(f"could not {what}: {result.stderr.strip()}", fix="halab doctor")
 
-    def _run(self, lines: list[str]) -> Result:
+    def _run_script(self, lines: list[str]) -> Result:
         script = "\n".join(lines) + "\n"
-        return self.host.run("sh -s", input=script.encode(), timeout=COPYING)
+        return self.host.run("sh -s", input=script.encode(), timeout=COPY_TIMEOUT)
 
     # -- power ----------------------------------------------------------------------------------
 
@@ -275,21 +279,21 @@ class Lxc(ContainerDomains, Engine):
         ended. The processes that run are killed before libvirt's destroy, which alone takes 1.8 s.
         On a quiet machine the message comes within 7 ms. On a busy one it may only be late, so each
         start waits twice as long as the one before."""
-        if not inotify.room_for(1) and self.hypervisor.pid(node.name) is None:
-            raise inotify.exhausted(node.name)
-        for attempt in range(STARTS):
+        if not inotify.has_room_for(1) and self.hypervisor.pid(node.name) is None:
+            raise inotify.make_exhausted_error(node.name)
+        for attempt in range(MAX_STARTS):
             self.hypervisor.start(node.name)
             try:
-                eventually(lambda: self._monitored(node), within=0.5 * 2**attempt, every=0.02)
+                eventually(lambda: self._is_monitored(node), within=0.5 * 2**attempt, every=0.02)
                 return
             except DeadlinePassed:
-                if attempt == STARTS - 1:
-                    seen = textwrap.indent(self.diagnose(node), "  ")
-                first = self._first_process(node) or ""
-                self.host.run(f"kill -KILL {first} %s", self.hypervisor.pid(node.name))
+                if attempt == MAX_STARTS - 1:
+                    symptoms = textwrap.indent(self.diagnose(node), "  ")
+                first_process = self._find_first_process(node) or ""
+                self.host.run(f"kill -KILL {first_process} %s", self.hypervisor.pid(node.name))
                 self.hypervisor.destroy(node.name)
         raise LabError(
-            f"libvirtd does not see the container of {node.name}, after {STARTS} starts\n{seen}",
+            f"libvirtd does not see the container of {node.name}, after {MAX_STARTS} starts\n{symptoms}",
             fix=RESTART,
         )
 
@@ -299,7 +303,7 @@ class Lxc(ContainerDomains, Engine):
         libvirt's destroy alone is no power cut. It sends SIGTERM to every process and SIGKILL only
         1.6 s later: time enough for pacemaker to ask the cluster for its own shutdown. Destroy is
         for a container that cannot die, such as a suspended one."""
-        first = self._first_process(node)
+        first = self._find_first_process(node)
         if first is None:
             return
         self.host.run(f"kill -KILL {first}")
@@ -326,25 +330,25 @@ class Lxc(ContainerDomains, Engine):
         """Return libvirt's state; on pure v2 machines `paused` is what the freezer says."""
         state = self.hypervisor.state(node.name)
         if state is NodeState.RUNNING and cgroups.is_pure_v2():
-            switch = self.host.run("cat %s/cgroup.freeze", self._group(node)).stdout
+            switch = self.host.run("cat %s/cgroup.freeze", self._find_cgroup(node)).stdout
             if switch.strip() == "1":
                 return NodeState.PAUSED
         return state
 
     def _freeze(self, node: Identity, *, on: bool) -> None:
         """Write the v2 freezer (cgroups(7)); libvirt's lxc driver knows that of v1 only."""
-        self.host.check_output("echo %s > %s/cgroup.freeze", int(on), self._group(node))
+        self.host.check_output("echo %s > %s/cgroup.freeze", int(on), self._find_cgroup(node))
 
-    def _group(self, node: Identity) -> str:
-        """The path of the container's own v2 group in the lab host."""
+    def _find_cgroup(self, node: Identity) -> str:
+        """Return the path of the container's own v2 cgroup in the lab host."""
         pid = self.hypervisor.pid(node.name)
         groups = self.host.run("cat /proc/%s/cgroup", pid).stdout
-        found = re.search(r"^0::(.*?\.libvirt-lxc)", groups, re.M)
-        if not found:
+        match = re.search(r"^0::(.*?\.libvirt-lxc)", groups, re.M)
+        if not match:
             raise LabError(f"{node.name} has no cgroup of its own", fix="halab status")
-        return f"{cgroups.ROOT}{found[1]}"
+        return f"{cgroups.ROOT}{match[1]}"
 
-    def _monitored(self, node: Identity) -> bool:
+    def _is_monitored(self, node: Identity) -> bool:
         """True when the monitor's first message came: only then libvirtd knows the namespaces."""
         domain = self.hypervisor.domain(node.name)
         try:
@@ -359,8 +363,8 @@ class Lxc(ContainerDomains, Engine):
 
     def addresses(self, node: Identity) -> dict[str, Place] | None:
         """Ask the kernel for the addresses in the container's network namespace."""
-        first = self._first_process(node)
-        if first is None:  # no running kernel holds nothing
+        first = self._find_first_process(node)
+        if first is None:  # a node that is off holds no address
             return {}
         result = self.host.run(f"nsenter -t {first} -n ip -j -4 addr", timeout=5)
         return parse_addresses(result.stdout) if result.ok else None
@@ -371,23 +375,23 @@ class Lxc(ContainerDomains, Engine):
 
     def runs(self, node: Identity, program: str) -> bool | None:
         """Look for the process in the container's process namespace. None: pgrep failed."""
-        first = self._first_process(node)
+        first = self._find_first_process(node)
         if first is None:
             return False
-        found = self.host.run(f"pgrep --ns {first} --nslist pid --exact %s", program, timeout=5)
-        return {0: True, 1: False}.get(found.status)  # pgrep(1)
+        result = self.host.run(f"pgrep --ns {first} --nslist pid --exact %s", program, timeout=5)
+        return {0: True, 1: False}.get(result.status)  # pgrep(1)
 
     def packet_filter(self, node: Identity) -> str:
         """Ask the kernel for the rules in the container's network namespace."""
-        first = self._first_process(node)
+        first = self._find_first_process(node)
         return self.host.run(f"nsenter -t {first} -n nft list ruleset").stdout if first else ""
 
     def diagnose(self, node: Identity) -> str:
         """Tell what the container's processes are doing, and quote libvirt's log."""
         return diagnosis.diagnose(self.capabilities, node.name)
 
-    def _first_process(self, node: Identity) -> str | None:
-        """A shell expression for the container's first process; None when it is off.
+    def _find_first_process(self, node: Identity) -> str | None:
+        """Return a shell expression for the container's first process; None if it is off.
 
         That process is the only child of libvirt's controller."""
         controller = self.hypervisor.pid(node.name)
@@ -395,8 +399,8 @@ class Lxc(ContainerDomains, Engine):
 
 
 @contextmanager
-def _without_links(folder: str | Path) -> Iterator[str]:
-    """Give a path to this folder of the lab host, below which the kernel follows no link.
+def _open_without_links(folder: str | Path) -> Iterator[str]:
+    """Yield a path to this folder, below which the kernel follows no link.
 
     Root's programs can use the path while the block runs. They can still read and make links.
     Raises LabError.

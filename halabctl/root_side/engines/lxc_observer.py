@@ -35,7 +35,7 @@ NLMSGHDR, IFADDRMSG, RTATTR = 16, 8, 4
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 
-def first_process(name: str) -> str | None:
+def find_first_process(name: str) -> str | None:
     """Return the process id of a container's first process; None when the container is off.
 
     It is the only child of libvirt's controller, whose process id libvirt keeps in a file."""
@@ -55,66 +55,67 @@ def enter_namespace(namespace: int) -> None:
         raise OSError(ctypes.get_errno(), "setns")
 
 
-def aligned(size: int) -> int:
+def align(size: int) -> int:
     """Round a size up to a multiple of four, as netlink(7) aligns messages and attributes."""
     return (size + 3) & ~3
 
 
-def local_addresses(answer: bytes) -> tuple[set[str], bool]:
+def parse_local_addresses(answer: bytes) -> tuple[set[str], bool]:
     """Parse a part of a netlink answer: its local IPv4 addresses, and whether it was the last part.
 
     Raises OSError for an error that the kernel reports, struct.error for a truncated answer."""
-    found: set[str] = set()
-    at = 0
-    while at < len(answer):
-        length, kind = struct.unpack_from("=IH", answer, at)
+    addresses: set[str] = set()
+    offset = 0
+    while offset < len(answer):
+        length, kind = struct.unpack_from("=IH", answer, offset)
         if length < NLMSGHDR:
             raise struct.error("a message is shorter than its header")
         if kind == NLMSG_DONE:
-            return found, True
+            return addresses, True
         if kind == NLMSG_ERROR:
             raise OSError("netlink")
         if kind == RTM_NEWADDR:
-            message = answer[at : at + length]
-            found |= _message_addresses(message)
-        at += aligned(length)
-    return found, False
+            message = answer[offset : offset + length]
+            addresses |= _parse_message(message)
+        offset += align(length)
+    return addresses, False
 
 
-def _message_addresses(message: bytes) -> set[str]:
-    """The local addresses in the attributes of one RTM_NEWADDR message."""
-    found: set[str] = set()
-    at = NLMSGHDR + IFADDRMSG
-    while at < len(message):
-        size, attribute = struct.unpack_from("=HH", message, at)
+def _parse_message(message: bytes) -> set[str]:
+    """Return the local addresses in the attributes of one RTM_NEWADDR message."""
+    addresses: set[str] = set()
+    offset = NLMSGHDR + IFADDRMSG
+    while offset < len(message):
+        size, attribute = struct.unpack_from("=HH", message, offset)
         if size < RTATTR:
             raise struct.error("an attribute is shorter than its header")
         if attribute == IFA_LOCAL:
-            found.add(socket.inet_ntoa(message[at + 4 : at + 8]))
-        at += aligned(size)
-    return found
+            addresses.add(socket.inet_ntoa(message[offset + 4 : offset + 8]))
+        offset += align(size)
+    return addresses
 
 
-def namespace_addresses() -> set[str]:
+def read_namespace_addresses() -> set[str]:
     """Return the IPv4 addresses of the network namespace that this process is in."""
+    # A `struct nlmsghdr`, and a `struct ifaddrmsg` that asks for all IPv4 addresses.
     request = struct.pack("=IHHIIBBBBi", 24, RTM_GETADDR, DUMP, 1, 0, socket.AF_INET, 0, 0, 0, 0)
-    found: set[str] = set()
+    addresses: set[str] = set()
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0) as link:
         link.settimeout(1)
         link.send(request)
-        last = False
-        while not last:
-            part, last = local_addresses(link.recv(1 << 16))
-            found |= part
-    return found
+        is_last = False
+        while not is_last:
+            part, is_last = parse_local_addresses(link.recv(1 << 16))
+            addresses |= part
+    return addresses
 
 
-def holds(name: str, address: str, home: int) -> bool | None:
+def has_address(name: str, address: str, home: int) -> bool | None:
     """Tell whether a node holds the address. None: the node cannot be observed.
 
     A node without a running kernel holds nothing. `home` is the descriptor of the namespace to
     return to."""
-    first = first_process(name)
+    first = find_first_process(name)
     if first is None:
         return False
     try:
@@ -125,7 +126,7 @@ def holds(name: str, address: str, home: int) -> bool | None:
         return None
     try:
         enter_namespace(namespace)
-        return address in namespace_addresses()
+        return address in read_namespace_addresses()
     except OSError, struct.error:
         return None
     finally:
@@ -139,8 +140,8 @@ def main() -> None:
     home = os.open("/proc/self/ns/net", os.O_RDONLY)
     while True:
         at = time.monotonic()
-        seen = {name: holds(name, address, home) for name in names}
-        print(json.dumps({"at": at, "seen": seen}), flush=True)
+        sights = {name: has_address(name, address, home) for name in names}
+        print(json.dumps({"at": at, "seen": sights}), flush=True)
         wait = max(0.0, at + every - time.monotonic())
         readable, _, _ = select.select([sys.stdin], [], [], wait)
         if readable:

@@ -10,6 +10,6 @@ from halabctl.root_side.engines.vm import Vm
 CLASSES: dict[str, type[Engine]] = {"lxc": Lxc, "vm": Vm, "ssh": ExistingMachines}
 
 
-def engine_for(host: Host) -> Engine:
+def make_engine(host: Host) -> Engine:
     """Return the engine of this host's lab."""
     return CLASSES[host.settings.engine](host)

@@ -37,7 +37,7 @@ PAGE = "/var/www/html/index.html"
 #: Programs that the chapters and checks use and do not install. The lab's image has them; a Debian
 #: without recommended packages does not.
 PROGRAMS = ("ip", "ping", "curl", "tree", "pgrep", "find", "ss")
-#: What else is in Debian's packages of these programs: how to install them.
+#: The advice for a machine that lacks one of these programs.
 INSTALL = "on it, run: apt-get install iproute2 iputils-ping curl tree procps findutils"
 #: Prints the facts, `key=value`.
 FACTS = f"""
@@ -70,17 +70,19 @@ def admit(settings: Settings, line: Callable[[str], None], *, agreed: bool) -> d
     `line` gets the text of the consent from a user who has agreed. Raises UsageError without
     consent, or for a machine that cannot take its place; MachineLacks for a machine that lacks
     something; Unreachable, HostKeyRefused."""
-    seen = inspect(settings)
+    all_facts = inspect(settings)
     for node in settings.identities:
-        refuse(node, seen[node.name], settings)
+        require_suitable(node, all_facts[node.name], settings)
         _check_fence_agent(node)
-    _check_network(settings, seen)
-    text = consent(settings, seen)
+    _check_network(settings, all_facts)
+    text = describe_consequences(settings, all_facts)
     if not agreed:
         raise UsageError(f"you have not agreed yet: {text}", fix="run `halab up --yes` to agree")
     line(f"you agreed: {text}")
-    known = "".join(node.machine.known_hosts_line for node in settings.identities if node.machine)
-    return {"image": "", "image_digest": sha256(known.encode()).hexdigest()}
+    host_keys = "".join(
+        node.machine.known_hosts_line for node in settings.identities if node.machine
+    )
+    return {"image": "", "image_digest": sha256(host_keys.encode()).hexdigest()}
 
 
 def inspect(settings: Settings) -> dict[str, Facts]:
@@ -89,14 +91,16 @@ def inspect(settings: Settings) -> dict[str, Facts]:
     Raises Unreachable, HostKeyRefused, MachineLacks."""
     with TemporaryDirectory() as folder, ThreadPoolExecutor(16) as pool:
         keys = Keys(Path(folder))
-        known = keys.known_hosts(settings.identities)
-        asked = {}
+        known_hosts = keys.known_hosts(settings.identities)
+        futures = {}
         for node in settings.identities:
-            asked[node.name] = pool.submit(_facts, node, Ssh(node, keys.private_key(node), known))
-        return {name: future.result() for name, future in asked.items()}
+            futures[node.name] = pool.submit(
+                _read_facts, node, Ssh(node, keys.private_key(node), known_hosts)
+            )
+        return {name: future.result() for name, future in futures.items()}
 
 
-def _facts(node: Identity, ssh: Ssh) -> Facts:
+def _read_facts(node: Identity, ssh: Ssh) -> Facts:
     try:
         result = ssh.run(FACTS, seconds(20))
     finally:
@@ -110,36 +114,36 @@ def _facts(node: Identity, ssh: Ssh) -> Facts:
     return dict(line.split("=", 1) for line in result.stdout.splitlines() if "=" in line)
 
 
-def refuse(node: Identity, seen: Facts, settings: Settings) -> None:
+def require_suitable(node: Identity, facts: Facts, settings: Settings) -> None:
     """Raise UsageError or MachineLacks when this machine cannot be that node."""
     where = f"{node.name} ({node.address})"
-    if seen.get("user") != "0":
+    if facts.get("user") != "0":
         raise MachineLacks(
             f"{where} does not grant the lab root access by sudo without a password: "
-            f"commands run as user {seen.get('user')}",
+            f"commands run as user {facts.get('user')}",
             fix="see NOPASSWD in sudoers(5)",
         )
-    _check_system(where, seen, settings)
-    if seen.get("init") != "systemd":
+    _check_system(where, facts, settings)
+    if facts.get("init") != "systemd":
         raise MachineLacks(
-            f"{where} does not run systemd: its first process is {seen.get('init', 'unknown')}",
+            f"{where} does not run systemd: its first process is {facts.get('init', 'unknown')}",
             fix="use another machine",
         )
-    if seen.get("name") != node.name:
+    if facts.get("name") != node.name:
         raise UsageError(
-            f'{where} has another host name: "{seen.get("name", "")}"',
+            f'{where} has another host name: "{facts.get("name", "")}"',
             fix=f"on it, run: hostnamectl set-hostname {node.name}",
         )
-    missing = seen.get("missing", "").strip()
+    missing = facts.get("missing", "").strip()
     if missing:
         raise MachineLacks(f"{where} lacks programs: {missing}", fix=INSTALL)
-    _check_addresses(where, node, seen, settings)
+    _check_addresses(where, node, facts, settings)
 
 
-def _check_system(where: str, seen: Facts, settings: Settings) -> None:
-    """The machine runs the Debian release of the settings, with the versions of that release."""
-    system = seen.get("system", "an unknown system")
-    codename = seen.get("codename", "")
+def _check_system(where: str, facts: Facts, settings: Settings) -> None:
+    """Require the Debian release of the settings, with that release's package versions."""
+    system = facts.get("system", "an unknown system")
+    codename = facts.get("codename", "")
     if codename not in RELEASES or not system.startswith("debian"):
         raise MachineLacks(
             f"{where} runs {system} instead of Debian 13 or 12", fix="use another machine"
@@ -151,26 +155,26 @@ def _check_system(where: str, seen: Facts, settings: Settings) -> None:
             fix=f"set HALAB_RELEASE={codename}, if all machines run it",
         )
     for package, version in VERSIONS[codename].items():
-        offered = seen.get(package, "")
-        known = offered[:1].isdigit()  # else it is empty or `(none)`: apt was never updated
-        if known and not offered.startswith(version):
+        offered = facts.get(package, "")
+        is_known = offered[:1].isdigit()  # else it is empty or `(none)`: apt was never updated
+        if is_known and not offered.startswith(version):
             raise MachineLacks(
                 f"apt on {where} would install {package} {offered} instead of {version}x",
                 fix=f"on it, see: apt-cache policy {package}; no other repository may offer it",
             )
 
 
-def _check_addresses(where: str, node: Identity, seen: Facts, settings: Settings) -> None:
-    """The machine has its address on eth0, as in the chapters, and not the virtual IP."""
-    held = parse_addresses(seen.get("addresses", "")) or {}
-    place = held.get(str(node.address))
+def _check_addresses(where: str, node: Identity, facts: Facts, settings: Settings) -> None:
+    """Require that the machine has its address on eth0, and does not have the virtual IP."""
+    addresses = parse_addresses(facts.get("addresses", "")) or {}
+    place = addresses.get(str(node.address))
     if place is None or place.interface != "eth0":
         raise UsageError(
             f"{where} does not have its address on eth0, but {place or 'nowhere'}",
             fix="rename the interface: systemd.link(5), or net.ifnames=0 for the kernel",
         )
     # An earlier lab's cluster may still hold it, and is lost anyway.
-    if str(settings.virtual_ip) in held and not seen.get("there"):
+    if str(settings.virtual_ip) in addresses and not facts.get("there"):
         raise UsageError(
             f"{where} has the virtual IP {settings.virtual_ip} already",
             fix="set another virtual_ip",
@@ -178,20 +182,20 @@ def _check_addresses(where: str, node: Identity, seen: Facts, settings: Settings
 
 
 def _check_fence_agent(node: Identity) -> None:
-    """The machine has just answered, so its fence agent must report that it is on."""
+    """Require that the fence agent reports the machine as on, since it has just answered."""
     if not (node.machine and node.machine.power):
         return
-    done = run_fence_agent(ThisMachine().run, node, "status")
-    if not done.ok:
-        ended, fix = explain_agent_failure(node, done)
+    result = run_fence_agent(ThisMachine().run, node, "status")
+    if not result.ok:
+        reason, fix = explain_agent_failure(node, result)
         raise UsageError(
-            f"{node.name} ({node.address}) is on, but its fence agent does not say so: {ended}",
+            f"{node.name} ({node.address}) is on, but its fence agent does not say so: {reason}",
             fix=fix,
         )
 
 
-def _check_network(settings: Settings, seen: dict[str, Facts]) -> None:
-    """This machine is on the machines' link, to ask ARP there, and nobody has the virtual IP."""
+def _check_network(settings: Settings, all_facts: dict[str, Facts]) -> None:
+    """Require that we are on the machines' link, for ARP, and that the virtual IP is free."""
     first = settings.identities[0].address
     answer = run_here("ip", "-j", "route", "get", str(first), timeout=5).stdout
     route = json.loads(answer or "[{}]")[0]
@@ -201,9 +205,9 @@ def _check_network(settings: Settings, seen: dict[str, Facts]) -> None:
             f"it reaches that network through {route.get('gateway')}",
             fix="run halab on another machine",
         )
-    for facts in seen.values():
-        held = parse_addresses(facts.get("addresses", "")) or {}
-        if str(settings.virtual_ip) in held:  # on a machine that is admitted
+    for facts in all_facts.values():
+        addresses = parse_addresses(facts.get("addresses", "")) or {}
+        if str(settings.virtual_ip) in addresses:  # on a machine that is admitted
             return
     if arp.find_answering_macs(ThisMachine().run, route["dev"], settings.virtual_ip):
         raise UsageError(
@@ -212,25 +216,25 @@ def _check_network(settings: Settings, seen: dict[str, Facts]) -> None:
         )
 
 
-def consent(settings: Settings, seen: dict[str, Facts]) -> str:
-    """Tell in words what will be done to the machines."""
+def describe_consequences(settings: Settings, all_facts: dict[str, Facts]) -> str:
+    """Return the text to which the user must agree: what the chapters do to the machines."""
     machines = []
     agents = set()
     for node in settings.identities:
         machines.append(f"{node.name} ({node.address})")
         if node.machine and node.machine.power:
             agents.add(node.machine.power.split()[0])
-    by = f" ({', '.join(sorted(agents))}, run as root here)" if agents else ""
+    agent_note = f" ({', '.join(sorted(agents))}, run as root here)" if agents else ""
     text = (
         f"on {', '.join(machines)} the chapters install corosync, pacemaker and Apache, write "
         "/etc/corosync, replace pacemaker's configuration, let root on each log in to the others, "
-        f"and cut their power{by}."
+        f"and cut their power{agent_note}."
     )
-    clusters = [name for name, facts in seen.items() if facts.get("there", "").strip()]
+    clusters = [name for name, facts in all_facts.items() if facts.get("there", "").strip()]
     if clusters:
         text += " A cluster was configured there before and would be lost: "
         text += f"{', '.join(clusters)}."
-    servers = [name for name, facts in seen.items() if facts.get("web", "").strip()]
+    servers = [name for name, facts in all_facts.items() if facts.get("web", "").strip()]
     if servers:
         text += " A web server runs there, or has its first page: it would be stopped, and "
         text += f"{PAGE} overwritten: {', '.join(servers)}."

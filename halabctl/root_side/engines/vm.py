@@ -32,11 +32,11 @@ ANSWER_TIMEOUT = 5
 #: Seconds that one poll of all machines waits for their guest agents.
 POLL_TIMEOUT = 1
 #: Seconds that copying all disks may take.
-COPYING = 600
+COPY_TIMEOUT = 600
 #: The sizes of the empty disks (setting `disks`): each node's own, and the one that all share.
 _DATA, _SHARED = "64M", "8M"
 #: A machine in one of these states runs no kernel.
-OFF = (NodeState.SHUT_OFF, NodeState.ABSENT)
+OFF_STATES = (NodeState.SHUT_OFF, NodeState.ABSENT)
 #: Exit statuses of `qemu-img check`; leaked clusters do no harm. Status 1 says only that the check
 #: could not run: another QEMU has the file, or the image is missing (qemu-img(1)).
 _DAMAGED, _LEAKS = 2, 3
@@ -96,7 +96,7 @@ class Vm(MachineDomains, Engine):
             f"{uid}:{gid}",
             folder,
             folder,
-            input=archive(files),
+            input=build_archive(files),
         )
         if result.ok and "data" in disk:  # truncate(1) keeps what other nodes have written
             result = self.host.run(
@@ -116,15 +116,15 @@ class Vm(MachineDomains, Engine):
 
     def attach_disk(self, node: Identity) -> None:
         """Check the archive and the overlay."""
-        disk = self._plain_files(node)
-        result = self.host.run(_CHECK, disk["identity"], disk["overlay"], timeout=COPYING)
+        disk = self._require_plain_files(node)
+        result = self.host.run(_CHECK, disk["identity"], disk["overlay"], timeout=COPY_TIMEOUT)
         if result.status == _DAMAGED:
             raise self._make_damaged_error(node, result.stderr)
         if result.status not in (0, _LEAKS):
             raise self._make_unusable_error(node, result.stderr)
 
-    def _plain_files(self, node: Identity) -> dict[str, str]:
-        """Return the `disk`, once root can open its files without following a link.
+    def _require_plain_files(self, node: Identity) -> dict[str, str]:
+        """Make sure that the disk's files are not links, and return their paths.
 
         Their folder may belong to QEMU's user. Raises LabError."""
         disk = self.disk(node)
@@ -138,53 +138,53 @@ class Vm(MachineDomains, Engine):
     def sync_disk(self, node: Identity) -> None:
         """Ask the guest agent: the machine's own kernel holds its newest writes."""
         if self.state(node) is NodeState.RUNNING:
-            _ask(self.hypervisor, node.name, "/usr/bin/sync")
+            _run_in_guest(self.hypervisor, node.name, "/usr/bin/sync")
 
     def replace_files(self, node: Identity, files: Mapping[str, tuple[str, int]]) -> None:
-        """Write a new archive. A snapshot lacks the mark of a first boot, so it unpacks it."""
-        identity = self._plain_files(node)["identity"]
-        self.host.check_output("cat > %s", identity, input=archive(files))
+        """Write a new archive, which the machine unpacks when it boots from a snapshot."""
+        identity = self._require_plain_files(node)["identity"]
+        self.host.check_output("cat > %s", identity, input=build_archive(files))
 
     def own_files(self, node: Identity) -> list[str]:
         """List the files that the machine was given. What it writes goes into the overlay."""
-        listed = self.host.check_output("tar -tf %s", self._plain_files(node)["identity"])
+        listed = self.host.check_output("tar -tf %s", self._require_plain_files(node)["identity"])
         return [f"/{name}" for name in listed.splitlines()]
 
     def keep_disks(self, name: str) -> None:
         """Copy the folder of the disks; QEMU writes out what it holds when it stops a machine."""
-        kept = self._kept / name
-        part = f"{kept}.part"
-        copied = self.host.run(
+        snapshot = self._snapshots / name
+        part = f"{snapshot}.part"
+        result = self.host.run(
             "mkdir -p %s && rm -rf %s %s && cp -a --reflink=auto %s %s && mv %s %s",
-            kept.parent,
-            kept,
+            snapshot.parent,
+            snapshot,
             part,
             self.disks,
             part,
             part,
-            kept,
-            timeout=COPYING,
+            snapshot,
+            timeout=COPY_TIMEOUT,
         )
-        if not copied.ok:
+        if not result.ok:
             self.host.run("rm -rf %s", part)
-            raise LabError(f"could not copy the disks: {copied.stderr.strip()[-200:]}")
+            raise LabError(f"could not copy the disks: {result.stderr.strip()[-200:]}")
 
     def kept_disks(self) -> list[str]:
-        """List the copies."""
-        return self.host.run("ls %s", self._kept).stdout.split()
+        """Return the names of the lab's snapshots."""
+        return self.host.run("ls %s", self._snapshots).stdout.split()
 
     def restore_disks(self, name: str) -> None:
         """Copy the disks back."""
         self.host.check_output(
             "rm -rf %s && cp -a --reflink=auto %s %s",
             self.disks,
-            self._kept / name,
+            self._snapshots / name,
             self.disks,
-            timeout=COPYING,
+            timeout=COPY_TIMEOUT,
         )
 
     @property
-    def _kept(self) -> PurePosixPath:
+    def _snapshots(self) -> PurePosixPath:
         return PurePosixPath(self.host.settings.paths.snapshots)
 
     # -- power ----------------------------------------------------------------------------------
@@ -226,7 +226,7 @@ class Vm(MachineDomains, Engine):
 
     def addresses(self, node: Identity) -> dict[str, Place] | None:
         """Ask the machine's guest agent."""
-        return guest_addresses(self.hypervisor, node.name)
+        return read_guest_addresses(self.hypervisor, node.name)
 
     def observer(self, names: list[str], address: object, every: float) -> list[str]:
         """Return the command that runs `vm_observer`."""
@@ -236,36 +236,36 @@ class Vm(MachineDomains, Engine):
 
     def runs(self, node: Identity, program: str) -> bool | None:
         """Ask the machine's guest agent. None: the agent does not answer."""
-        if self.state(node) in OFF:
+        if self.state(node) in OFF_STATES:
             return False
-        answer = _ask(self.hypervisor, node.name, "/usr/bin/pgrep", "--exact", program)
+        answer = _run_in_guest(self.hypervisor, node.name, "/usr/bin/pgrep", "--exact", program)
         if answer is None:
             return None
         return {0: True, 1: False}.get(answer.status)  # pgrep(1)
 
 
-def guest_addresses(hypervisor: Hypervisor, name: str) -> dict[str, Place] | None:
+def read_guest_addresses(hypervisor: Hypervisor, name: str) -> dict[str, Place] | None:
     """Return the IPv4 addresses that the guest agent of a machine reports; None: unknown.
 
     A machine without a running kernel holds nothing. A paused machine still holds its addresses,
     but nobody can ask it which they are."""
-    if hypervisor.state(name) in OFF:
+    if hypervisor.state(name) in OFF_STATES:
         return {}
-    answer = _ask(hypervisor, name, "/usr/bin/ip", "-j", "-4", "addr")
+    answer = _run_in_guest(hypervisor, name, "/usr/bin/ip", "-j", "-4", "addr")
     if answer is None or not answer.ok:
         return None
     return parse_addresses(answer.stdout)
 
 
-def _ask(hypervisor: Hypervisor, name: str, *argv: str) -> Result | None:
-    """What a program in the machine answered; None when the guest agent does not answer."""
+def _run_in_guest(hypervisor: Hypervisor, name: str, *argv: str) -> Result | None:
+    """Run a program in the machine; return None if the guest agent does not answer."""
     domain = hypervisor.domain(name)
     if domain is None:
         return None
     return guest_agent.run(domain, *argv, timeout=ANSWER_TIMEOUT)
 
 
-def archive(files: Mapping[str, tuple[str, int]]) -> bytes:
+def build_archive(files: Mapping[str, tuple[str, int]]) -> bytes:
     """Return a tar archive (tar(5)) of files owned by root: path -> text, mode.
 
     Its length is a whole number of disk sectors."""

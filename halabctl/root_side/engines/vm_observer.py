@@ -16,21 +16,21 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from halab.access.hypervisor import Hypervisor
 from halab.core.capabilities import VM
 from halab.core.errors import HalabError
-from halabctl.root_side.engines.vm import guest_addresses
+from halabctl.root_side.engines.vm import read_guest_addresses
 
 #: Each poll starts a program in each machine. Where the machine is emulated, that takes a good part
 #: of a second of all that it can do. After a poll that took longer than the interval, the observer
 #: rests for this many times its duration.
-REST = 2
+REST_FACTOR = 2
 
 
-def guest_holds(hypervisor: Hypervisor, name: str, address: str) -> bool | None:
+def has_address(hypervisor: Hypervisor, name: str, address: str) -> bool | None:
     """Tell whether a machine holds the address. None: its agent does not answer."""
     try:
-        found = guest_addresses(hypervisor, name)
+        addresses = read_guest_addresses(hypervisor, name)
     except HalabError:
         return None
-    return None if found is None else address in found
+    return None if addresses is None else address in addresses
 
 
 class Poller:
@@ -53,7 +53,7 @@ class Poller:
         for name in self.names:
             if name not in self._pending or self._pending[name].done():
                 hypervisor = self._hypervisors[name]
-                asked[name] = self._pool.submit(guest_holds, hypervisor, name, self.address)
+                asked[name] = self._pool.submit(has_address, hypervisor, name, self.address)
         self._pending |= asked
         _, late = wait(asked.values(), timeout)
         if not late:  # a machine that hangs does not tell how long a poll takes
@@ -73,7 +73,7 @@ def main() -> None:
     while True:
         at = time.monotonic()
         print(json.dumps({"at": at, "seen": poller.poll(timeout)}), flush=True)
-        rest = REST * poller.duration if poller.duration > every else 0.0
+        rest = REST_FACTOR * poller.duration if poller.duration > every else 0.0
         readable, _, _ = select.select(
             [sys.stdin], [], [], max(at + every - time.monotonic(), rest)
         )

@@ -1,4 +1,4 @@
-"""The accelerator: does KVM really boot a guest on this machine?
+"""Choose QEMU's accelerator, by testing whether KVM really boots a guest on this machine.
 
 `/dev/kvm` proves nothing: in a virtual machine its calls may answer, while guests hang or QEMU
 gives up. So the lab boots its own kernel for a moment, without a disk. The kernel reaches the end
@@ -20,14 +20,14 @@ from halab.core.timeouts import seconds
 
 KVM = Path("/dev/kvm")
 #: The last message of a kernel without a root file system (the kernel's init/do_mounts.c).
-MARK = "Unable to mount root fs"
+FINAL_MESSAGE = "Unable to mount root fs"
 #: Seconds that the kernel has to get there; with KVM it takes about one.
 BOOT_TIMEOUT = 10
 #: By how much an emulated machine is slower than the deadlines of `halab.core.timeouts` expect.
 SLOWNESS = {"kvm": 1.0, "tcg": 5.0}
 BOOTED = "the lab's kernel booted with it"
 #: For a machine that was only too busy when KVM was probed.
-AGAIN = "`HALAB_ACCEL=kvm halab up` tries KVM again"
+RETRY_ADVICE = "`HALAB_ACCEL=kvm halab up` tries KVM again"
 
 
 @dataclass(frozen=True)
@@ -47,37 +47,37 @@ def choose(settings: Settings, kernel: Path) -> Answer:
     Raises MachineLacks when the settings ask for KVM and it does not work."""
     if settings.accel == "tcg":
         return Answer("tcg", "as set")
-    demanded = settings.accel == "kvm"
-    known = remembered(settings, kernel)
-    if known is None or (demanded and known.accel != "kvm"):
-        known = _probe(kernel)
-        record = {"machine": _machine(kernel), **asdict(known)}
-        write_text(_file(settings), json.dumps(record))
-    if demanded and known.accel != "kvm":
+    is_kvm_required = settings.accel == "kvm"
+    answer = read_cached_answer(settings, kernel)
+    if answer is None or (is_kvm_required and answer.accel != "kvm"):
+        answer = _probe(kernel)
+        record = {"machine": _identify_machine(kernel), **asdict(answer)}
+        write_text(_get_cache_file(settings), json.dumps(record))
+    if is_kvm_required and answer.accel != "kvm":
         raise MachineLacks(
-            f"KVM boots no guest on this machine: {known.why}",
+            f"KVM boots no guest on this machine: {answer.why}",
             fix="set accel = auto; halab then emulates the machines",
         )
-    return known
+    return answer
 
 
 def _probe(kernel: Path) -> Answer:
-    why_not = trouble(kernel)
+    why_not = find_kvm_problem(kernel)
     return Answer("tcg", why_not) if why_not else Answer("kvm", BOOTED)
 
 
-def remembered(settings: Settings, kernel: Path) -> Answer | None:
+def read_cached_answer(settings: Settings, kernel: Path) -> Answer | None:
     """Return the answer of an earlier probe. None: this machine, kernel or QEMU was not probed."""
     try:
-        found = json.loads(read_text(_file(settings)))
-        if found["machine"] != _machine(kernel):
+        record = json.loads(read_text(_get_cache_file(settings)))
+        if record["machine"] != _identify_machine(kernel):
             return None
-        return Answer(found["accel"], found["why"])
+        return Answer(record["accel"], record["why"])
     except OSError, ValueError, KeyError, TypeError:
         return None
 
 
-def trouble(kernel: Path, device: Path = KVM) -> str:
+def find_kvm_problem(kernel: Path, device: Path = KVM) -> str:
     """Return why KVM does not boot this kernel here; empty when it does."""
     try:
         os.close(os.open(device, os.O_RDWR))
@@ -95,25 +95,25 @@ def boot(kernel: Path, accel: str, cpu: str, timeout: float = BOOT_TIMEOUT) -> t
     Return what its console printed, what QEMU printed, and how it ended. Raises OSError when there
     is no QEMU."""
     limit = seconds(timeout)
-    argv = [f"qemu-system-{platform.machine()}", *_options(kernel, accel, cpu)]
+    argv = [f"qemu-system-{platform.machine()}", *_build_qemu_options(kernel, accel, cpu)]
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             argv,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             timeout=limit,
             check=False,
         )
-        console, errors = done.stdout, done.stderr
-        end = f"QEMU ended with status {done.returncode}"
-    except subprocess.TimeoutExpired as passed:
-        console, errors = passed.stdout or b"", passed.stderr or b""
+        console, errors = process.stdout, process.stderr
+        end = f"QEMU ended with status {process.returncode}"
+    except subprocess.TimeoutExpired as expired:
+        console, errors = expired.stdout or b"", expired.stderr or b""
         end = f"the guest was not at its end after {limit:g} s"
     return console.decode(errors="replace"), errors.decode(errors="replace"), end
 
 
-def _options(kernel: Path, accel: str, cpu: str) -> list[str]:
-    """Boot a kernel without any device but a serial console (qemu(1))."""
+def _build_qemu_options(kernel: Path, accel: str, cpu: str) -> list[str]:
+    """Return QEMU's options to boot a kernel with no device but a serial console (qemu(1))."""
     return [
         "-nodefaults",
         "-no-reboot",
@@ -132,7 +132,7 @@ def diagnose(console: str, errors: str, end: str) -> str:
     """Return why the guest did not get to its end; empty when it did.
 
     The arguments are those that `boot` returns."""
-    if MARK in console:
+    if FINAL_MESSAGE in console:
         return ""
     reasons = [f"{KVM} is there"]
     printed = [line.strip() for line in errors.splitlines() if line.strip()]
@@ -144,15 +144,15 @@ def diagnose(console: str, errors: str, end: str) -> str:
     return "; ".join(reasons)
 
 
-def _file(settings: Settings) -> Path:
+def _get_cache_file(settings: Settings) -> Path:
     return settings.cache / "accelerator.json"
 
 
-def _machine(kernel: Path) -> list[str]:
-    """What an answer is true for: machine, running kernel, device, QEMU, and the lab's kernel."""
+def _identify_machine(kernel: Path) -> list[str]:
+    """Return what an answer depends on: host name, host kernel, /dev/kvm, QEMU, guest kernel."""
     try:
-        about = os.stat(KVM)
-        device = f"{about.st_uid}:{about.st_gid}:{about.st_mode:o}"
+        status = os.stat(KVM)
+        device = f"{status.st_uid}:{status.st_gid}:{status.st_mode:o}"
     except OSError:
         device = "none"
     version = subprocess.run(

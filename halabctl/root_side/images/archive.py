@@ -1,4 +1,4 @@
-"""A golden image in one file, for machines that have no network.
+"""Export a golden image to one file, and import it on a machine that has no network.
 
 The file is a compressed tar archive: the parts of the image, and beside them the folder `machine`,
 which `install/setup` installs from. The gzip format has a checksum, so a damaged copy is noticed.
@@ -18,7 +18,7 @@ from typing import IO
 from halab.core.errors import ImageError, UsageError
 from halab.core.files import open_file
 from halabctl.file_trees import remove_tree
-from halabctl.root_side.images.builder import ATTRIBUTES, build_once, unpack
+from halabctl.root_side.images.builder import TAR_OPTIONS, build_once, unpack
 from halabctl.root_side.images.root_file_system import Image
 
 #: What the folder of an image consists of.
@@ -33,22 +33,22 @@ def write(image: Image, file: Path, machine: Path | None = None) -> None:
     An existing file is replaced at the end. Device nodes are left out: each node makes its own.
     Raises ImageError.
     """
-    argv = ["tar", "--create", "--use-compress-program=gzip -1", *ATTRIBUTES]
+    argv = ["tar", "--create", "--use-compress-program=gzip -1", *TAR_OPTIONS]
     argv += ["--exclude=rootfs/dev/*", f"--directory={image.folder}", *PARTS]
     if machine:
         argv += [f"--directory={machine.parent}", MACHINE]
-    descriptor, part = tempfile.mkstemp(prefix=f".{file.name}.", dir=file.parent)
+    descriptor, temporary = tempfile.mkstemp(prefix=f".{file.name}.", dir=file.parent)
     try:
         with os.fdopen(descriptor, "wb") as output:
-            done = subprocess.run(argv, stdout=output, stderr=subprocess.PIPE, check=False)
-            if done.returncode:
-                why = done.stderr.decode(errors="replace").strip()[-400:]
+            process = subprocess.run(argv, stdout=output, stderr=subprocess.PIPE, check=False)
+            if process.returncode:
+                why = process.stderr.decode(errors="replace").strip()[-400:]
                 fix = "free some disk space, then try again"
                 raise ImageError(f"could not write {file}: {why}", fix=fix)
             os.fchmod(descriptor, 0o644)
-        os.replace(part, file)
+        os.replace(temporary, file)
     except BaseException:
-        os.unlink(part)
+        os.unlink(temporary)
         raise
 
 
@@ -67,19 +67,19 @@ def load(image: Image, file: Path, line: Callable[[str], None] = lambda text: No
         line(f"I: checking {file}")
         about = examine(archive, file)
         if about.get("digest") != image.digest:
-            found = f"{about.get('release')} {about.get('digest')}"
+            other_image = f"{about.get('release')} {about.get('digest')}"
             raise UsageError(
-                f"{file} has the image {found}, not {image.settings.release} {image.digest}",
+                f"{file} has the image {other_image}, not {image.settings.release} {image.digest}",
                 fix="export it again, with this version of halab and the same HALAB_RELEASE",
             )
 
-        def build(work: Path, held: int) -> None:
+        def build(work: Path, lock_fd: int) -> None:
             line("I: unpacking the image")
             unpack(archive, work, *PARTS)
             remove_tree(image.folder)
             work.rename(image.folder)
 
-        def complete(work: Path, held: int) -> None:
+        def add_packages(work: Path, lock_fd: int) -> None:
             unpack(archive, work, "repo")
             for folder in (work / "repo").glob("*/"):
                 if not (image.folder / "repo" / folder.name).exists():
@@ -88,7 +88,7 @@ def load(image: Image, file: Path, line: Callable[[str], None] = lambda text: No
         if not image.built:
             build_once(image.settings.cache, line, lambda: image.built, build)
         elif about.get("packages") == image.about["packages"]:  # other versions would not fit
-            build_once(image.settings.cache, line, lambda: False, complete)
+            build_once(image.settings.cache, line, lambda: False, add_packages)
 
 
 def examine(archive: IO[bytes], file: Path) -> dict:
@@ -102,8 +102,10 @@ def examine(archive: IO[bytes], file: Path) -> dict:
     try:
         with gzip.open(archive) as content, tarfile.open(fileobj=content, mode="r:") as tar:
             for member in tar:
-                name = _inside(member.name, links)
-                if (member.islnk() and _inside(member.linkname, links) in links) or member.issym():
+                name = _validate_path(member.name, links)
+                if (
+                    member.islnk() and _validate_path(member.linkname, links) in links
+                ) or member.issym():
                     links.add(name)
                 elif not (member.isreg() or member.isdir() or member.islnk()):
                     raise ValueError(f"{name} is neither a file nor a folder nor a link")
@@ -117,8 +119,8 @@ def examine(archive: IO[bytes], file: Path) -> dict:
     return about
 
 
-def _inside(name: str, links: set[PurePosixPath]) -> PurePosixPath:
-    """The path of a member. Raises ValueError when it could be outside the archive's folder."""
+def _validate_path(name: str, links: set[PurePosixPath]) -> PurePosixPath:
+    """Return a member's path. Raises ValueError if it could lead out of the archive's folder."""
     path = PurePosixPath(name)
     if path.parts[:1] not in [(part,) for part in (*PARTS, MACHINE)] or ".." in path.parts:
         raise ValueError(f"unexpected name {name!r}")

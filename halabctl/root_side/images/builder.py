@@ -1,4 +1,4 @@
-"""Building an image: one build at a time, in a folder that is renamed as the last step."""
+"""Helpers for building images: one build at a time, in a folder that is renamed at the end."""
 
 import os
 import signal
@@ -18,35 +18,35 @@ PREFIX = ".building-"
 #: Debian starts what it installs, and a cluster daemon must not start before it is configured
 #: (invoke-rc.d(8), "policy-rc.d"). mmdebstrap has its own such file, and removes it at the end.
 POLICY = "#!/bin/sh\nexit 101\n"
-#: Lines of mmdebstrap's output that say what went wrong begin so.
-WRONG = ("E:", "W:", "E ")
+#: The prefixes of the lines in which mmdebstrap says what went wrong.
+ERROR_PREFIXES = ("E:", "W:", "E ")
 #: Options of tar(1). File capabilities are extended attributes (capabilities(7)).
-ATTRIBUTES = ("--numeric-owner", "--xattrs", "--xattrs-include=*")
+TAR_OPTIONS = ("--numeric-owner", "--xattrs", "--xattrs-include=*")
 
 
 def build_once(
     cache: Path,
     line: Callable[[str], None],
-    built: Callable[[], bool],
+    is_built: Callable[[], bool],
     build: Callable[[Path, int], None],
 ) -> None:
-    """Wait for other builds, then call `build` with a folder, unless the image is `built` by now.
+    """Wait for other builds, then call `build` with a folder, unless the image is `is_built` by now.
 
     `build` also gets the descriptor of the lock. The folder is removed at the end, unless `build`
     renamed it. `line` is called with what we wait for. Raises ImageError when a file cannot be
     written."""
     try:
         cache.mkdir(parents=True, exist_ok=True)
-        wait = "I: another build is in progress; waiting for it"
-        with lock_or_wait(cache / ".lock", lambda: line(wait)) as held:
-            if built():
+        waiting_message = "I: another build is in progress; waiting for it"
+        with lock_or_wait(cache / ".lock", lambda: line(waiting_message)) as lock_file:
+            if is_built():
                 return
-            for left in cache.glob(f"{PREFIX}*"):  # only the holder of the lock builds
-                remove_tree(left)
+            for leftover in cache.glob(f"{PREFIX}*"):  # only the holder of the lock builds
+                remove_tree(leftover)
             work = Path(tempfile.mkdtemp(prefix=PREFIX, dir=cache))
             try:
                 work.chmod(0o755)
-                build(work, held.fileno())
+                build(work, lock_file.fileno())
             finally:
                 remove_tree(work)
     except OSError as error:
@@ -57,11 +57,11 @@ def build_once(
 
 
 def run_mmdebstrap(
-    *argv: str, held: int, line: Callable[[str], None], mirror: str | None = None
+    *argv: str, lock_fd: int, line: Callable[[str], None], mirror: str | None = None
 ) -> None:
     """Run mmdebstrap(1) as root. `line` gets each line of its output.
 
-    `held` is the lock's descriptor. When this process is killed, so is mmdebstrap; until it has
+    `lock_fd` is the lock's descriptor. When this process is killed, so is mmdebstrap; until it has
     ended, it holds the lock too. An interruption ends all processes of mmdebstrap: the first one
     would only wait for the others. Raises ImageError."""
     command = ["setpriv", "--pdeathsig", "TERM", "mmdebstrap", "--mode=root", *argv]
@@ -75,7 +75,7 @@ def run_mmdebstrap(
         stderr=subprocess.STDOUT,
         text=True,
         env={**os.environ, **proxy, "LC_ALL": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"},
-        pass_fds=(held,),
+        pass_fds=(lock_fd,),
         start_new_session=True,
     )
     assert process.stdout
@@ -94,17 +94,28 @@ def run_mmdebstrap(
     finally:
         process.wait()
     if process.returncode:
-        raise _failure(lines)
+        raise _explain_failure(lines)
 
 
-def _failure(lines: list[str]) -> ImageError:
-    """A package's script says why it fails just before dpkg does, and long before mmdebstrap."""
-    wrong = [text for text in lines if text.startswith(WRONG) or "No space left" in text]
-    failed = next((k for k, text in enumerate(lines) if text.startswith("dpkg: error")), None)
-    shown, fix = (wrong or lines)[-6:], "free some disk space or repair the network"
-    if failed is not None:
-        shown, fix = lines[max(failed - 4, 0) : failed + 2] + wrong[-2:], "remove this cause"
-    problem = "\n".join(["mmdebstrap could not build the image:", *shown])
+def _explain_failure(lines: list[str]) -> ImageError:
+    """Return the error for a failed build, with the lines of output that explain it.
+
+    If a package's script has failed, its reason comes just before dpkg's error, and long before the
+    end.
+    """
+    error_lines = [
+        text for text in lines if text.startswith(ERROR_PREFIXES) or "No space left" in text
+    ]
+    dpkg_index = next(
+        (index for index, text in enumerate(lines) if text.startswith("dpkg: error")), None
+    )
+    excerpt, fix = (error_lines or lines)[-6:], "free some disk space or repair the network"
+    if dpkg_index is not None:
+        excerpt, fix = (
+            lines[max(dpkg_index - 4, 0) : dpkg_index + 2] + error_lines[-2:],
+            "remove this cause",
+        )
+    problem = "\n".join(["mmdebstrap could not build the image:", *excerpt])
     return ImageError(problem, fix=f"{fix}, then run `halab image`")
 
 
@@ -113,16 +124,16 @@ def unpack(packed: IO[bytes], folder: Path, *parts: str) -> None:
 
     `packed` is a file, which is read from its start. Raises ImageError.
     """
-    done = subprocess.run(
-        ["tar", "--extract", "--file=/dev/stdin", *ATTRIBUTES, f"--directory={folder}", *parts],
+    process = subprocess.run(
+        ["tar", "--extract", "--file=/dev/stdin", *TAR_OPTIONS, f"--directory={folder}", *parts],
         stdin=packed,
         capture_output=True,
         text=True,
         check=False,
     )
-    if done.returncode:
+    if process.returncode:
         raise ImageError(
-            f"could not unpack the image: {done.stderr.strip()[-500:]}",
+            f"could not unpack the image: {process.stderr.strip()[-500:]}",
             fix="free some disk space, then run `halab image`",
         )
 

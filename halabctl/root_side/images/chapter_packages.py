@@ -47,7 +47,7 @@ chmod -R a+rX .
 #: With this option, `apt-get update` fetches only a small file from each source.
 NO_LISTS = "--option=Acquire::IndexTargets::deb::Packages::DefaultEnabled=false"
 #: Seconds that one step of a download may take. Other downloads wait for it.
-LONGEST = 3600
+DOWNLOAD_TIMEOUT = 3600
 
 
 def fetch(
@@ -62,7 +62,7 @@ def fetch(
     if not has_extra_packages(manifest) or target.exists():
         return
 
-    def download(work: Path, held: int) -> None:
+    def download(work: Path, lock_fd: int) -> None:
         line(f"downloading the packages of {manifest.name}: {', '.join(manifest.packages)}")
         _configure(work, image, settings)
         try:
@@ -80,16 +80,16 @@ def fetch(
 def fetch_own(
     image: Path, settings: Settings, names: tuple[str, ...], line: Callable[[str], None] = print
 ) -> None:
-    """Add packages to the user's own repository, as `fetch` does. Raises UsageError, ImageError."""
+    """Download packages into the user's own repository. Raises UsageError, ImageError."""
     target = image / "repo" / OWN
     for name in names:
         if not re.fullmatch(r"[a-z0-9][a-z0-9+.-]*[a-z0-9+]", name):  # Debian Policy, 5.6.1
             raise UsageError(f'"{name}" is not the name of a Debian package')
 
-    def are_there() -> bool:
+    def has_all_packages() -> bool:
         return all(any(target.glob(f"{name}_*.deb")) for name in names)
 
-    def download(work: Path, held: int) -> None:
+    def download(work: Path, lock_fd: int) -> None:
         line(f"downloading {', '.join(names)}")
         _configure(work, image, settings)
         for file in target.glob("*.deb"):
@@ -103,7 +103,7 @@ def fetch_own(
             target.rename(work / "replaced")
         (work / "archives").rename(target)
 
-    build_once(settings.cache, line, are_there, download)
+    build_once(settings.cache, line, has_all_packages, download)
 
 
 def _configure(work: Path, image: Path, settings: Settings) -> None:
@@ -113,7 +113,7 @@ def _configure(work: Path, image: Path, settings: Settings) -> None:
     """
     for name in ("lists", "archives"):
         (work / name / "partial").mkdir(parents=True)
-    (work / "sources.list").write_text(_sources(image, settings))
+    (work / "sources.list").write_text(_render_sources(image, settings))
     installed = (image / "rootfs/var/lib/dpkg/status").read_bytes()
     offered = (image / "repo/Packages").read_bytes()
     offered = re.sub(rb"(?m)^Package: .*\n", rb"\g<0>Status: install ok installed\n", offered)
@@ -125,28 +125,36 @@ def _configure(work: Path, image: Path, settings: Settings) -> None:
 def _download(work: Path, packages: tuple[str, ...]) -> None:
     """Make `work/archives` a repository. Raises ImageError with the bare reason."""
 
-    def apt(*argv: str, timeout: float = LONGEST) -> None:
-        own = f"APT_CONFIG={work}/apt.conf"
-        english = "--option=Acquire::Languages=none"
+    def run_apt(*argv: str, timeout: float = DOWNLOAD_TIMEOUT) -> None:
+        config_variable = f"APT_CONFIG={work}/apt.conf"
+        no_translations = "--option=Acquire::Languages=none"
         try:
-            done = run_here("env", own, "apt-get", "-qq", english, *argv, timeout=timeout)
+            result = run_here(
+                "env", config_variable, "apt-get", "-qq", no_translations, *argv, timeout=timeout
+            )
         except DeadlinePassed:
             raise ImageError(f"no answer from the mirror or proxy within {timeout:g} s") from None
-        if not done.ok:
-            raise ImageError(done.stderr.strip()[:600])
+        if not result.ok:
+            raise ImageError(result.stderr.strip()[:600])
 
     # Where a firewall drops our requests, apt itself would go on trying for twelve minutes.
-    apt("update", "--error-on=any", NO_LISTS, "--option=Acquire::Retries=2", timeout=seconds(20))
-    apt("update", "--error-on=any")
-    apt("install", "--yes", "--download-only", "--no-upgrade", "--no-install-recommends", *packages)
-    run_here("sh", "-ec", INDEX, "sh", str(work / "archives"), timeout=LONGEST).check(ImageError)
+    run_apt(
+        "update", "--error-on=any", NO_LISTS, "--option=Acquire::Retries=2", timeout=seconds(20)
+    )
+    run_apt("update", "--error-on=any")
+    run_apt(
+        "install", "--yes", "--download-only", "--no-upgrade", "--no-install-recommends", *packages
+    )
+    run_here("sh", "-ec", INDEX, "sh", str(work / "archives"), timeout=DOWNLOAD_TIMEOUT).check(
+        ImageError
+    )
 
 
-def _sources(image: Path, settings: Settings) -> str:
-    """The sources that mmdebstrap(1) took for the image."""
-    release, own = settings.release, mirror_access.DEBIAN
-    places = [f"{settings.mirror or own} {release}"]
+def _render_sources(image: Path, settings: Settings) -> str:
+    """Return a sources.list with the sources that mmdebstrap(1) used for the image."""
+    release, debian = settings.release, mirror_access.DEBIAN
+    sources = [f"{settings.mirror or debian} {release}"]
     if not settings.mirror:
-        places += [f"{own} {release}-updates", f"{own}-security {release}-security"]
+        sources += [f"{debian} {release}-updates", f"{debian}-security {release}-security"]
     keys = image / "rootfs/usr/share/keyrings/debian-archive-keyring.gpg"
-    return "".join(f"deb [signed-by={keys}] {place} main\n" for place in places)
+    return "".join(f"deb [signed-by={keys}] {source} main\n" for source in sources)

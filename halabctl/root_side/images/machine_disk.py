@@ -25,18 +25,18 @@ from halabctl.root_side.images.root_file_system import Image
 #: udev names the disks and starts the getty of the serial console. The guest agent answers over a
 #: virtual serial line, and not over the network. The cloud kernel has netem and the watchdog's
 #: driver.
-ADDED = "linux-image-cloud-{arch},initramfs-tools,zstd,udev,kmod,qemu-guest-agent"
+ADDED_PACKAGES = "linux-image-cloud-{arch},initramfs-tools,zstd,udev,kmod,qemu-guest-agent"
 #: mmdebstrap replaces these files by this machine's, or empties them: the golden image's are put
 #: back.
-KEPT = ("etc/hostname", "etc/hosts", "etc/machine-id")
+RESTORED_FILES = ("etc/hostname", "etc/hosts", "etc/machine-id")
 #: Files that mmdebstrap or the recipe leaves behind: a node's own disk has them, or nobody needs
 #: them.
-LEFT = ("etc/apt/sources.list", "etc/resolv.conf", "tmp/customize")
+LEFTOVER_FILES = ("etc/apt/sources.list", "etc/resolv.conf", "tmp/customize")
 #: Size of the disk, as the machine sees it.
 SIZE = "4G"
 #: The files of a whole image.
 PARTS = ("disk.qcow2", "vmlinuz", "initrd.img", "image.json")
-#: To be raised by a change that the recipe below does not show.
+#: Raise this for a change of the image that does not show in the recipe below.
 VERSION = 2
 
 #: The initramfs finds a virtio disk and a network card, and nothing else. A small one is quick to
@@ -103,7 +103,7 @@ class MachineImage:
     @cached_property
     def digest(self) -> str:
         """Twelve hexadecimal digits of the SHA-256 of recipe and golden image's contents."""
-        recipe = json.dumps([VERSION, self.golden.contents, ADDED, FILES, CUSTOMIZE, SIZE])
+        recipe = json.dumps([VERSION, self.golden.contents, ADDED_PACKAGES, FILES, CUSTOMIZE, SIZE])
         return hashlib.sha256(recipe.encode()).hexdigest()[:12]
 
     @property
@@ -119,7 +119,7 @@ class MachineImage:
 
     @property
     def about(self) -> dict:
-        """release, digest, kernel (its version), seconds (that the build took)."""
+        """The content of `image.json`: release, digest, kernel version, and build seconds."""
         return json.loads(read_text(self.folder / "image.json"))
 
     def build(self, line: Callable[[str], None] = lambda text: None) -> None:
@@ -129,18 +129,18 @@ class MachineImage:
         if self.built:
             return
 
-        def build(work: Path, held: int) -> None:
-            self._build(work, held, line)
+        def build(work: Path, lock_fd: int) -> None:
+            self._build(work, lock_fd, line)
 
         build_once(self.golden.settings.cache, line, lambda: self.built, build)
 
-    def _build(self, work: Path, held: int, line: Callable[[str], None]) -> None:
+    def _build(self, work: Path, lock_fd: int, line: Callable[[str], None]) -> None:
         start = time.monotonic()
         release = self.golden.settings.release
-        tree, made = work / "tree", work / "made"
+        tree, output = work / "tree", work / "made"
         line("I: copying the golden image")
         self._copy(tree)
-        self._add_packages(work, tree, held, line)
+        self._add_packages(work, tree, lock_fd, line)
         self._restore(tree)
         line("I: writing the disk")
         kernel = self._write(work, tree)
@@ -150,11 +150,11 @@ class MachineImage:
             "kernel": kernel,
             "seconds": round(time.monotonic() - start),
         }
-        (made / "image.json").write_text(json.dumps(about))
-        for path in made.iterdir():  # QEMU runs as a user of its own
+        (output / "image.json").write_text(json.dumps(about))
+        for path in output.iterdir():  # QEMU runs as a user of its own
             path.chmod(0o644)
         remove_tree(self.folder)
-        made.rename(self.folder)
+        output.rename(self.folder)
         line("I: the machine image is complete")
 
     def _copy(self, tree: Path) -> None:
@@ -166,54 +166,56 @@ class MachineImage:
             (tree / path).write_text(text)
             (tree / path).chmod(0o755 if text.startswith("#!") else 0o644)
 
-    def _add_packages(self, work: Path, tree: Path, held: int, line: Callable[[str], None]) -> None:
+    def _add_packages(
+        self, work: Path, tree: Path, lock_fd: int, line: Callable[[str], None]
+    ) -> None:
         settings = self.golden.settings
         script = work / "customize"
         script.write_text(CUSTOMIZE)
         argv = [
             "--variant=custom",
             "--skip=check/empty",
-            f"--include={ADDED.format(arch=_architecture())}",
+            f"--include={ADDED_PACKAGES.format(arch=_read_architecture())}",
             "--customize-hook=copy-in %s /tmp" % script,
             '--customize-hook=chroot "$1" sh /tmp/customize',
             settings.release,
             str(tree),
         ]
-        run_mmdebstrap(*argv, held=held, line=line, mirror=settings.mirror)
+        run_mmdebstrap(*argv, lock_fd=lock_fd, line=line, mirror=settings.mirror)
 
     def _restore(self, tree: Path) -> None:
         """Put the golden image's own files back, and remove what is left behind."""
-        for path in KEPT:
+        for path in RESTORED_FILES:
             shutil.copy2(self.golden.rootfs / path, tree / path)
-        for path in LEFT:
+        for path in LEFTOVER_FILES:
             (tree / path).unlink(missing_ok=True)
         write_policy(tree)
 
     def _write(self, work: Path, tree: Path) -> str:
         """Write disk, kernel and initramfs to `work/made`; return the kernel's version."""
         kernel = next((tree / "boot").glob("vmlinuz-*")).name.removeprefix("vmlinuz-")
-        made = work / "made"
-        made.mkdir(mode=0o755)
-        shutil.move(tree / "boot" / f"vmlinuz-{kernel}", made / "vmlinuz")
-        shutil.move(tree / "boot" / f"initrd.img-{kernel}", made / "initrd.img")
+        output = work / "made"
+        output.mkdir(mode=0o755)
+        shutil.move(tree / "boot" / f"vmlinuz-{kernel}", output / "vmlinuz")
+        shutil.move(tree / "boot" / f"initrd.img-{kernel}", output / "initrd.img")
         raw = work / "raw"
         _run(f"truncate -s {SIZE} {raw}")
         _run(f"{MKFS} -d {tree} {raw}")
-        _run(f"qemu-img convert -O qcow2 {raw} {made}/disk.qcow2")
+        _run(f"qemu-img convert -O qcow2 {raw} {output}/disk.qcow2")
         return kernel
 
 
-def _architecture() -> str:
-    """Debian's name of this machine's architecture (dpkg(1))."""
+def _read_architecture() -> str:
+    """Return Debian's name for this machine's architecture (dpkg(1))."""
     argv = ["dpkg", "--print-architecture"]
     return subprocess.run(argv, check=True, capture_output=True, text=True).stdout.strip()
 
 
 def _run(command: str) -> None:
     """Run a shell command. Raises ImageError."""
-    done = subprocess.run(["sh", "-c", command], check=False, capture_output=True, text=True)
-    if done.returncode:
-        program, errors = command.split()[0], done.stderr.strip()[-400:]
+    process = subprocess.run(["sh", "-c", command], check=False, capture_output=True, text=True)
+    if process.returncode:
+        program, errors = command.split()[0], process.stderr.strip()[-400:]
         raise ImageError(
             f"`{program}` could not build the machine image: {errors}",
             fix="free some disk space, then run `halab image`",

@@ -17,22 +17,24 @@ DEBIAN = "http://deb.debian.org/debian"
 
 
 def sudo_options() -> list[str]:
-    """The options with which sudo(8) keeps the caller's proxy; none without a proxy."""
+    """Return the options with which sudo(8) keeps the caller's proxy; none without a proxy."""
     names = [name for name in VARIABLES if os.environ.get(name)]
     return [f"--preserve-env={','.join(names)}"] if names else []
 
 
 def apt_options() -> str:
-    """The machine's architecture and its options for downloads, as lines of apt.conf(5).
+    """Return the machine's architecture and download options, as lines of apt.conf(5).
 
     `IndexTargets` is left out: it asks for large lists that only other programs read.
     """
-    lines = _output("apt-config", "dump", "Acquire", "APT::Architecture").splitlines(keepends=True)
+    lines = _read_output("apt-config", "dump", "Acquire", "APT::Architecture").splitlines(
+        keepends=True
+    )
     return "".join(line for line in lines if not line.lower().startswith("acquire::indextargets"))
 
 
 def apt_proxy(url: str) -> dict[str, str]:
-    """Variables that give any program the proxy that apt's configuration has for this address.
+    """Return environment variables with the proxy that apt would use for this URL.
 
     Empty if it says nothing about a proxy. The order is that of apt-transport-http(1).
     """
@@ -40,21 +42,23 @@ def apt_proxy(url: str) -> dict[str, str]:
     scheme, host = parts.scheme, parts.hostname
     if scheme not in ("http", "https"):
         return {}
-    detected = _output("/usr/lib/apt/apt-helper", "auto-detect-proxy", f"{scheme}://{host}/")
-    found = re.findall(r"Using proxy '(.+)' for URL", detected)
+    detected = _read_output("/usr/lib/apt/apt-helper", "auto-detect-proxy", f"{scheme}://{host}/")
+    proxies = re.findall(r"Using proxy '(.+)' for URL", detected)
     options = apt_options()
     for name in (f"http::Proxy::{host}", f"{scheme}::Proxy", "http::Proxy"):
-        found += re.findall(rf'(?im)^Acquire::{re.escape(name)} "(.+)";$', options)
-    if not found:
+        proxies += re.findall(rf'(?im)^Acquire::{re.escape(name)} "(.+)";$', options)
+    if not proxies:
         return {}
-    return dict.fromkeys(("http_proxy", "https_proxy"), "" if found[0] == "DIRECT" else found[0])
+    return dict.fromkeys(
+        ("http_proxy", "https_proxy"), "" if proxies[0] == "DIRECT" else proxies[0]
+    )
 
 
-def _output(*argv: str) -> str:
-    """What a program of apt prints; nothing on a machine without apt."""
+def _read_output(*argv: str) -> str:
+    """Return the output of a program of apt, which is empty on a machine without apt."""
     try:
         env = os.environ | {"LC_ALL": "C"}
-        done = subprocess.run(argv, env=env, capture_output=True, check=False)
+        process = subprocess.run(argv, env=env, capture_output=True, check=False)
     except FileNotFoundError:
         return ""
-    return done.stdout.decode(errors="replace")
+    return process.stdout.decode(errors="replace")

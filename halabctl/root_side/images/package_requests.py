@@ -20,9 +20,9 @@ def serve(host: Host) -> None:
     It ends with the calling process, also if that one becomes another program first.
     """
     os.environ[SERVED_VARIABLE] = "1"
-    caller = pidfd_open(os.getpid())
+    caller_pidfd = pidfd_open(os.getpid())
     if child := os.fork():
-        os.close(caller)
+        os.close(caller_pidfd)
         os.waitpid(child, 0)
         return
     try:
@@ -31,21 +31,24 @@ def serve(host: Host) -> None:
         if os.fork():
             return
         # It must hold neither the caller's locks nor its pipes.
-        nothing = os.open(os.devnull, os.O_RDWR)
+        devnull = os.open(os.devnull, os.O_RDWR)
         for stream in range(3):
-            os.dup2(nothing, stream)
-        os.dup2(caller, 3)
+            os.dup2(devnull, stream)
+        os.dup2(caller_pidfd, 3)
         os.closerange(4, os.sysconf("SC_OPEN_MAX"))
-        while not select.select([3], [], [], 0.3)[0]:
+        while not select.select([3], [], [], 0.3)[0]:  # readable once the caller has ended
             with suppress(HalabError, OSError):  # the lab may end at any moment
                 for request in list(host.paths.progress.glob("*.packages")):
-                    _answer(host, request)
+                    _handle_request(host, request)
     finally:
         os._exit(0)
 
 
-def _answer(host: Host, request: Path) -> None:
-    """A request only names a chapter. The packages come from root's manifest of that chapter."""
+def _handle_request(host: Host, request: Path) -> None:
+    """Download the packages of the chapter that a request names, or write the error beside it.
+
+    The list of packages comes from root's manifest of that chapter, and never from the notebook.
+    """
     if not request.is_file():
         return
     try:

@@ -1,7 +1,7 @@
 """The golden root file system: built once by mmdebstrap, kept under the digest of its recipe.
 
 It holds systemd, sshd and everything that the cluster packages depend on. The cluster packages
-themselves (`HEADS`) are installed while building, so that every package they need is downloaded,
+themselves (`CLUSTER_PACKAGES`) are installed while building, so that every package they need is downloaded,
 and then removed again. A student's `apt-get install pacemaker corosync` is a real one, and takes
 seconds. All packages stay in `repo/`, which the lab host serves on the bridge.
 
@@ -29,13 +29,13 @@ from halabctl.root_side.images.builder import build_once, run_mmdebstrap, unpack
 
 #: What the image has. No chapter installs pcs, and it must also work when an incident has broken
 #: the network. libpam-systemd is left out: without logind, it reports an error at each login.
-BASE = (
+BASE_PACKAGES = (
     "systemd-sysv dbus openssh-server ifupdown iproute2 iputils-ping iputils-arping "
     "procps psmisc less vim-tiny nano python3 python3-lxml apt-utils debconf curl tree "
     "ca-certificates sudo man-db manpages pcs bash-completion tcpdump"
 ).split()
 #: What the chapters install on the nodes. Optional chapters have repositories of their own.
-HEADS = [
+CLUSTER_PACKAGES = [
     name
     for manifest in manifests.read(NOTEBOOKS).values()
     if not manifest.optional
@@ -51,7 +51,7 @@ MASKED = (
     "e2scrub_all.timer e2scrub_reap.service fstrim.timer dpkg-db-backup.timer "
     "apt-daily.timer apt-daily-upgrade.timer sys-kernel-debug.mount sys-kernel-tracing.mount"
 ).split()
-#: To be raised by a change that the recipe below does not show.
+#: Raise this for a change of the image that does not show in the recipe below.
 VERSION = 3
 #: Where the container image of this project keeps packed golden images (Containerfile).
 PACKED = Path("/usr/share/halab")
@@ -145,7 +145,7 @@ class Image:
     def script(self) -> str:
         """The shell script that runs in the new root."""
         return CUSTOMIZE.format(
-            heads=" ".join(HEADS),
+            heads=" ".join(CLUSTER_PACKAGES),
             offered=" ".join(OFFERED[self.settings.release]),
             masked=" ".join(MASKED),
             password=CONSOLE_PASSWORD,
@@ -154,7 +154,7 @@ class Image:
     @cached_property
     def digest(self) -> str:
         """Twelve hexadecimal digits of the SHA-256 of the recipe."""
-        recipe = json.dumps([VERSION, self.settings.release, BASE, self.script])
+        recipe = json.dumps([VERSION, self.settings.release, BASE_PACKAGES, self.script])
         return hashlib.sha256(recipe.encode()).hexdigest()[:12]
 
     @property
@@ -187,11 +187,11 @@ class Image:
     def versions(self) -> dict[str, str]:
         """name -> version of the packages that the chapters install."""
         packages = self.about["packages"]
-        return {name: version for name, version in packages.items() if name in HEADS}
+        return {name: version for name, version in packages.items() if name in CLUSTER_PACKAGES}
 
     @property
     def about(self) -> dict:
-        """release, digest, packages (name -> version). Raises LabError."""
+        """The content of `image.json`: release, digest and packages. Raises LabError."""
         path = self.folder / "image.json"
         fix = f"end all labs, remove {self.folder}, then run `halab image`"
         about = read_record(path, About, fix=fix)
@@ -208,12 +208,12 @@ class Image:
         if not shutil.which("mmdebstrap"):
             raise MachineLacks("mmdebstrap is not installed", fix="halab setup")
 
-        def build(work: Path, held: int) -> None:
+        def build(work: Path, lock_fd: int) -> None:
             if self.packed.exists():
                 with self.packed.open("rb") as archive:
                     unpack(archive, work)
             else:
-                self._bootstrap(work, held, line)
+                self._bootstrap(work, lock_fd, line)
                 self._finish(work)
             run_here("sync", "--file-system", str(work), timeout=600).check(ImageError)
             remove_tree(self.folder)
@@ -221,21 +221,22 @@ class Image:
 
         build_once(self.settings.cache, line, lambda: self.built, build)
 
-    def _bootstrap(self, work: Path, held: int, line: Callable[[str], None]) -> None:
+    def _bootstrap(self, work: Path, lock_fd: int, line: Callable[[str], None]) -> None:
         script = work / "customize"
         script.write_text(self.script)
         argv = [
             "--variant=minbase",
             "--dpkgopt=force-unsafe-io",  # we write the whole image to the disk once, at the end
-            f"--include={','.join(BASE)}",
+            f"--include={','.join(BASE_PACKAGES)}",
             "--customize-hook=copy-in %s /tmp" % script,
             '--customize-hook=chroot "$1" sh /tmp/customize',
             self.settings.release,
             str(work / "rootfs"),
         ]
-        run_mmdebstrap(*argv, held=held, line=line, mirror=self.settings.mirror)
+        run_mmdebstrap(*argv, lock_fd=lock_fd, line=line, mirror=self.settings.mirror)
 
     def _finish(self, work: Path) -> None:
+        """Move the packages to `repo/`, remove the build's leftovers, and write `image.json`."""
         rootfs = work / "rootfs"
         (rootfs / "halab-repo").rename(work / "repo")
         (work / "customize").unlink()
@@ -248,7 +249,7 @@ class Image:
 
 
 def parse_packages(text: str) -> Iterator[tuple[str, str]]:
-    """(name, version) of each stanza of a Packages file (deb-control(5)).
+    """Yield (name, version) for each stanza of a Packages file (deb-control(5)).
 
     Raises ImageError for a stanza without these fields."""
     for stanza in text.strip().split("\n\n"):

@@ -19,12 +19,12 @@ from halabctl.root_side.isolation.limits import Limits
 V2_CONTROLLERS = ("cpu", "memory", "pids")
 LAUNCHER = Path("/usr/lib/libvirt/libvirt_lxc")
 #: Processes and threads that a node may have at once; about 150 are usual.
-MOST = 2000
+MAX_NODE_PROCESSES = 2000
 #: Takes the place of libvirt's launcher, and gives each node two groups of its own in v1
 #: hierarchies that libvirt leaves alone. In systemd's ("never mkdir there": libvirt counts on
 #: machined), all nodes' systemds would share one tree, prune each other's groups, and now and then
 #: a service would fail with 219/CGROUP. In that of processes, the group has a limit.
-OWN_GROUPS = f"""\
+LAUNCHER_WRAPPER = f"""\
 #!/bin/sh
 test "$1" = --name || exec {{real}} "$@"
 for hierarchy in systemd pids; do
@@ -32,7 +32,7 @@ for hierarchy in systemd pids; do
     find "$group" -depth -type d -exec rmdir {{{{}}}} + 2>/dev/null
     mkdir -p "$group" && echo $$ > "$group/cgroup.procs" || exit
 done
-echo {MOST} > "$group/pids.max" && exec {{real}} "$@"
+echo {MAX_NODE_PROCESSES} > "$group/pids.max" && exec {{real}} "$@"
 """
 
 
@@ -47,20 +47,20 @@ def join(lab: str) -> None:
             what=f"{ROOT} gives its controllers to the lab",
         )
     for folder in list_folders(lab):
-        make(folder)
+        make_group(folder)
         (folder / "cgroup.procs").write_text(str(os.getpid()))
 
 
 def enter(lab: str) -> None:
     """Move the calling process to the daemons of a lab that runs."""
     for folder in list_folders(lab):
-        leaf = folder / "daemon"  # under v2 (`own`)
+        leaf = folder / "daemon"  # under v2 (`enter_namespace`)
         group = leaf if leaf.exists() else folder
         (group / "cgroup.procs").write_text(str(os.getpid()))
 
 
-def limit(lab: str, limits: Limits) -> None:
-    """Limit all of a lab that runs: its nodes, and its notebooks."""
+def apply_limits(lab: str, limits: Limits) -> None:
+    """Set the limits for a whole running lab, with its nodes and its notebooks."""
     values = {
         "memory.max": limits.memory,  # v2
         "memory.limit_in_bytes": limits.memory,  # v1
@@ -72,7 +72,7 @@ def limit(lab: str, limits: Limits) -> None:
                 (folder / file).write_text(str(value))
 
 
-def make(folder: Path) -> None:
+def make_group(folder: Path) -> None:
     """Make a group that takes processes: a new v1 cpuset is empty, and takes none (cpuset(7))."""
     folder.mkdir(exist_ok=True)
     if folder.parent.name == "cpuset":
@@ -80,8 +80,8 @@ def make(folder: Path) -> None:
             (folder / file).write_text((folder.parent / file).read_text())
 
 
-def own(lab: str) -> None:
-    """Make the lab's subtree, joined before, the root of what this process and its children see.
+def enter_namespace(lab: str) -> None:
+    """Enter a new cgroup namespace, in which the lab's subtree is the root. Call `join` first.
 
     A v2 group with processes cannot enable controllers for its children ("no internal processes").
     So this process goes on in a leaf, before it has a child: later nobody inside could move it.
@@ -92,7 +92,7 @@ def own(lab: str) -> None:
         leaf = folder / "daemon"
         leaf.mkdir(exist_ok=True)
         (leaf / "cgroup.procs").write_text(str(os.getpid()))
-        _enable(folder)
+        _enable_controllers(folder)
 
 
 def remount(limits: Limits) -> None:
@@ -117,10 +117,10 @@ def remount(limits: Limits) -> None:
         options = "none,name=systemd" if name == "systemd" else name
         _run("mount", "-t", "cgroup", "-o", options, "cgroup", str(ROOT / name))
         if name != "systemd":
-            make(ROOT / name / "machine")
+            make_group(ROOT / name / "machine")
 
 
-def separate(folder: Path) -> None:
+def separate_nodes(folder: Path) -> None:
     """Inside the lab host, on v1: give each node its own tree in systemd's hierarchy, and a limit.
 
     This holds for nodes that start from now on. `folder` (private to the lab host) takes the
@@ -130,7 +130,7 @@ def separate(folder: Path) -> None:
         return
     real, wrapper = folder / "libvirt_lxc.real", folder / "libvirt_lxc"
     real.touch()
-    wrapper.write_text(OWN_GROUPS.format(real=real))
+    wrapper.write_text(LAUNCHER_WRAPPER.format(real=real))
     wrapper.chmod(0o755)
     _run("mount", "--bind", str(LAUNCHER), str(real))
     _run("mount", "--bind", str(wrapper), str(LAUNCHER))
@@ -173,11 +173,11 @@ def _delegate(folder: Path) -> bool:
             for pid in members.read().split():
                 with suppress(ProcessLookupError):  # it has just ended
                     (leaf / "cgroup.procs").write_text(pid)
-    _enable(folder)
+    _enable_controllers(folder)
     return True
 
 
-def _enable(folder: Path) -> None:
+def _enable_controllers(folder: Path) -> None:
     """Enable controllers, one write each: one write for all fails when one is unavailable."""
     available = (folder / "cgroup.controllers").read_text().split()
     for name in V2_CONTROLLERS:

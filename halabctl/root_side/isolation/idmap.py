@@ -1,4 +1,4 @@
-"""Mounts of a folder in another place, in which its files may belong to other users.
+"""Mount a folder in another place, optionally with other owners (idmapped mounts).
 
 Root in a node is user 1000000 on the machine, and the image belongs to root. An idmapped mount
 shifts the owners by 1000000, so that one image serves every node without a copy. Source:
@@ -54,7 +54,7 @@ def clone(source: Path, *, recursive: bool = False) -> int:
     """
     flags = _OPEN_TREE_CLONE | os.O_CLOEXEC | (_AT_RECURSIVE if recursive else 0)
     tree = libc.syscall(_OPEN_TREE, _AT_FDCWD, os.fsencode(source), flags)
-    _set(tree, _MountAttr(0, 0, _MS_PRIVATE, 0))
+    _set_attributes(tree, _MountAttr(0, 0, _MS_PRIVATE, 0))
     return tree
 
 
@@ -66,19 +66,19 @@ def change_owners(tree: int, ids: Ids) -> None:
     with user_namespace(ids) as child:
         userns = os.open(f"/proc/{child}/ns/user", os.O_RDONLY | os.O_CLOEXEC)
     try:
-        _set(tree, _MountAttr(_MOUNT_ATTR_IDMAP, 0, 0, userns))
+        _set_attributes(tree, _MountAttr(_MOUNT_ATTR_IDMAP, 0, 0, userns))
     finally:
         os.close(userns)
 
 
 def forbid_writing(tree: int) -> None:
     """Make a cloned mount read-only. Raises OSError."""
-    _set(tree, _MountAttr(_MOUNT_ATTR_RDONLY, 0, 0, 0))
+    _set_attributes(tree, _MountAttr(_MOUNT_ATTR_RDONLY, 0, 0, 0))
 
 
 def forbid_links(tree: int) -> None:
     """Let nobody follow the symbolic links in a cloned mount. Raises OSError."""
-    _set(tree, _MountAttr(_MOUNT_ATTR_NOSYMFOLLOW, 0, 0, 0))
+    _set_attributes(tree, _MountAttr(_MOUNT_ATTR_NOSYMFOLLOW, 0, 0, 0))
 
 
 def attach(tree: int, target: Path) -> None:
@@ -97,17 +97,17 @@ def attach(tree: int, target: Path) -> None:
 
 @contextmanager
 def user_namespace(ids: Ids, *more: str, owner: int = 0) -> Iterator[int]:
-    """Give the pid of a process in a new user namespace with this mapping, while the block runs.
+    """Yield the pid of a process that holds a new user namespace with this mapping.
 
     `more` are options of unshare(1) for further namespaces, which belong to the new one. `owner` is
     the user of the machine who owns it. If that is root, processes in there can trace a process of
     root while it enters (ptrace(2), "Ptrace access mode checking": it stays dumpable).
     """
-    user = ["setpriv", f"--reuid={owner}", f"--regid={owner}", "--clear-groups"]
+    setpriv = ["setpriv", f"--reuid={owner}", f"--regid={owner}", "--clear-groups"]
     # Some kernels let only a privileged user make a namespace with capabilities in it.
-    user += ["--inh-caps=+sys_admin", "--ambient-caps=+sys_admin"]
+    setpriv += ["--inh-caps=+sys_admin", "--ambient-caps=+sys_admin"]
     child = subprocess.Popen(
-        [*(user if owner else ()), "unshare", "--user", *more, "cat"],
+        [*(setpriv if owner else ()), "unshare", "--user", *more, "cat"],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
     )
@@ -126,6 +126,6 @@ def user_namespace(ids: Ids, *more: str, owner: int = 0) -> Iterator[int]:
         child.stdout.close()
 
 
-def _set(tree: int, attributes: _MountAttr) -> None:
+def _set_attributes(tree: int, attributes: _MountAttr) -> None:
     size = ctypes.sizeof(attributes)
     libc.syscall(_MOUNT_SETATTR, tree, b"", _AT_EMPTY_PATH, ctypes.byref(attributes), size)

@@ -11,21 +11,21 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 def syscall(number: int, *args: object) -> int:
     """Make the system call of this number, and return its result (syscall(2))."""
-    return _checked(_libc.syscall(number, *args))
+    return _check_result(_libc.syscall(number, *args))
 
 
 def mount_tmpfs(folder: Path, options: str) -> None:
     """Mount a new tmpfs with these options (mount(2), tmpfs(5))."""
     flags = ctypes.c_ulong(0)
-    _checked(_libc.mount(b"halab", bytes(folder), b"tmpfs", flags, options.encode()))
+    _check_result(_libc.mount(b"halab", bytes(folder), b"tmpfs", flags, options.encode()))
 
 
 def unmount(folder: Path) -> None:
     """Remove the topmost mount of a folder, even if it is in use (umount(2))."""
-    _checked(_libc.umount2(bytes(folder), _MNT_DETACH))
+    _check_result(_libc.umount2(bytes(folder), _MNT_DETACH))
 
 
-def _checked(result: int) -> int:
+def _check_result(result: int) -> int:
     if result < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
     return int(result)

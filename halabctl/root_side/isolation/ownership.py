@@ -19,51 +19,54 @@ from halabctl.root_side.isolation import idmap, libc
 OPTIONS = "chown-deny,chgrp-deny,xattr-none,nosuid,nodev,attr_timeout=0,entry_timeout=0"
 
 
-def translated(folder: Path, user: int, group: int) -> int:
-    """Return a cloned mount of a folder in which this user's files belong to the side's root.
+def clone_with_bindfs(folder: Path, user: int, group: int) -> int:
+    """Return a cloned mount of a folder that shows this user's files as the student root's.
 
     bindfs ends when the mount is gone. Raises MachineLacks.
     """
     # Only the thread gets new mounts, and it passes them on to bindfs.
     with ThreadPoolExecutor(1) as thread:
-        return thread.submit(_translated, folder, user, group).result()
+        return thread.submit(_mount_bindfs, folder, user, group).result()
 
 
-def _translated(folder: Path, user: int, group: int) -> int:
+def _mount_bindfs(folder: Path, user: int, group: int) -> int:
+    """Run bindfs on the folder in a new mount namespace, and return a clone of its mount."""
     os.unshare(os.CLONE_FS | os.CLONE_NEWNS)
     subprocess.run(["mount", "--make-rslave", "/"], check=True)
-    with lent_folders.pinned(folder) as named:
-        source = idmap.clone(named)
+    with lent_folders.pin_folder(folder) as pinned_path:
+        source = idmap.clone(pinned_path)
     idmap.forbid_links(source)  # a notebook could lead bindfs out of the folder
-    ids = [f"--map={user}/{STUDENTS.outside}:@{group}/@{STUDENTS.outside}"]
-    if mirrors(folder, user, group):  # bindfs runs as root, so it would see no file of the user
-        ids = [f"--force-user={STUDENTS.outside}", f"--force-group={STUDENTS.outside}"]
-        ids += [f"--create-for-user={user}", f"--create-for-group={group}"]
-    place = Path("/tmp")  # unlike the folder, it has a path that no notebook can change
-    idmap.attach(source, place)
+    id_options = [f"--map={user}/{STUDENTS.outside}:@{group}/@{STUDENTS.outside}"]
+    if is_owned_by_every_viewer(
+        folder, user, group
+    ):  # bindfs runs as root, so it would see no file of the user
+        id_options = [f"--force-user={STUDENTS.outside}", f"--force-group={STUDENTS.outside}"]
+        id_options += [f"--create-for-user={user}", f"--create-for-group={group}"]
+    mount_point = Path("/tmp")  # unlike the folder, it has a path that no notebook can change
+    idmap.attach(source, mount_point)
     try:
-        command = ["bindfs", *ids, "-o", OPTIONS, str(place), str(place)]
+        command = ["bindfs", *id_options, "-o", OPTIONS, str(mount_point), str(mount_point)]
         subprocess.run(command, check=True, capture_output=True, text=True)
     except FileNotFoundError:
-        raise _refused(folder, "bindfs is not installed") from None
+        raise _make_error(folder, "bindfs is not installed") from None
     except subprocess.CalledProcessError as error:
-        raise _refused(folder, f"bindfs failed: {error.stderr.strip()}") from None
-    tree = idmap.clone(place)
-    libc.unmount(place)
+        raise _make_error(folder, f"bindfs failed: {error.stderr.strip()}") from None
+    tree = idmap.clone(mount_point)
+    libc.unmount(mount_point)
     return tree
 
 
-def mirrors(folder: Path, user: int, group: int) -> bool:
-    """True if root and this user each seem to own the folder, as on a Mac's share. Needs root."""
+def is_owned_by_every_viewer(folder: Path, user: int, group: int) -> bool:
+    """Tell whether every user sees the folder as their own, as on a Mac's share. Needs root."""
     if user == 0 or folder.stat().st_uid != 0:
         return False
     as_user = ["setpriv", f"--reuid={user}", f"--regid={group}", "--clear-groups"]
     command = [*as_user, "stat", "--format=%u", "."]
-    seen = subprocess.run(command, cwd=folder, check=False, capture_output=True, text=True)
-    return seen.stdout.strip() == str(user)
+    process = subprocess.run(command, cwd=folder, check=False, capture_output=True, text=True)
+    return process.stdout.strip() == str(user)
 
 
-def _refused(folder: Path, why: str) -> MachineLacks:
+def _make_error(folder: Path, why: str) -> MachineLacks:
     return MachineLacks(
         f"notebooks cannot write to {folder}: its file system has no idmapped mounts, and {why}",
         fix="run `halab setup`, or use a folder on a local disk",

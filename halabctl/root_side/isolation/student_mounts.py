@@ -32,7 +32,7 @@ from halabctl.migrations import taken_folders
 from halabctl.root_side import lent_folders
 from halabctl.root_side.isolation import idmap, ownership
 from halabctl.root_side.isolation.idmap import Ids
-from halabctl.root_side.isolation.student_namespaces import OPEN, SWITCH
+from halabctl.root_side.isolation.student_namespaces import FILTERED_LIBVIRT_FOLDER, SWITCH_FOLDERS
 
 #: Devices that change nothing on the machine: null(4), full(4), random(4), tty(4).
 DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
@@ -59,7 +59,7 @@ IN_VAR = (
 #: An address with a password, such as that of a proxy in /etc/environment or /etc/pip.conf.
 PASSWORD = r"://[^/:@[:space:]]*:[^/@[:space:]]+@"
 #: The largest size of each tmpfs that this side gets, such as /tmp, /run and /dev/shm (tmpfs(5)).
-LARGEST = "512m"
+TMPFS_SIZE = "512m"
 
 
 def main() -> None:
@@ -77,51 +77,56 @@ def main() -> None:
 
 
 def arrange(paths: LabPaths, record: HostRecord) -> None:
-    """Hide what the side must not see, and lend it what it writes to."""
+    """Hide what the student's side must not see, and lend it the folders that it writes to."""
     homes = {user.pw_dir for user in pwd.getpwall() if user.pw_uid in (0, record.uid)}
     hidden = {Path(home) for home in ("/home", *homes) if home != "/"}
     hidden |= {paths.folder.parent, Path(record.image).parent, Path("/etc/apt")}
-    hidden |= {path for path in Path("/").iterdir() if _not_of_the_system(path)}
+    hidden |= {path for path in Path("/").iterdir() if _is_hidden_top_folder(path)}
 
-    replaced = []
-    kept = {paths.folder: idmap.clone(paths.folder), Path("/run/libvirt"): idmap.clone(OPEN)}
-    for folder in _python(hidden):
-        kept[folder] = _read_only(folder, record)
+    # Clone every mount that stays visible, before we hide the folders around it.
+    foreign_folders = []
+    clones = {
+        paths.folder: idmap.clone(paths.folder),
+        Path("/run/libvirt"): idmap.clone(FILTERED_LIBVIRT_FOLDER),
+    }
+    for folder in _list_python_folders(hidden):
+        clones[folder] = _clone_read_only(folder, record)
     if IN_CHECKOUT:
-        kept[ROOT] = _read_only(ROOT, record)
+        clones[ROOT] = _clone_read_only(ROOT, record)
         for folder in WRITABLE:
-            if _others(folder, record):
-                replaced.append(folder)
+            if _is_foreign(folder, record):
+                foreign_folders.append(folder)
             else:
-                kept[folder] = _lend(folder.resolve(), record)
+                clones[folder] = _lend(folder.resolve(), record)
     if course := record.settings.get("course"):
-        kept[Path(course)] = _read_only(Path(course), record)
-    kept[paths.desk] = _lend_sockets(paths.desk, record)
+        clones[Path(course)] = _clone_read_only(Path(course), record)
+    clones[paths.desk] = _lend_sockets(paths.desk, record)
     for path in filter(Path.exists, map(Path, IN_VAR)):
-        kept[path] = idmap.clone(path)
-    for path in _with_passwords(Path("/etc")):
-        kept[path] = idmap.clone(Path("/dev/null"))
+        clones[path] = idmap.clone(path)
+    for path in _find_files_with_passwords(Path("/etc")):
+        clones[path] = idmap.clone(Path("/dev/null"))
     for name in DEVICES:
-        kept[Path("/dev", name)] = idmap.clone(Path("/dev", name))
-    if SWITCH[0].exists():
-        for path in SWITCH:
-            kept[path] = idmap.clone(path)
+        clones[Path("/dev", name)] = idmap.clone(Path("/dev", name))
+    if SWITCH_FOLDERS[0].exists():
+        for path in SWITCH_FOLDERS:
+            clones[path] = idmap.clone(path)
     mark = LAB_HOST_MARKER.read_text()
 
+    # Cover the hidden folders with empty ones, and put the clones back on top.
     for folder in sorted(hidden):
         if folder.is_dir():
-            _empty(folder, shared=folder.name == "tmp")
+            _mount_empty(folder, shared=folder.name == "tmp")
     for shared in ("/dev/shm", "/var/tmp"):
-        _empty(Path(shared), shared=True)
-    _show(kept)
-    for folder in replaced:
-        _empty(folder)
+        _mount_empty(Path(shared), shared=True)
+    _attach_all(clones)
+    for folder in foreign_folders:
+        _mount_empty(folder)
         os.chown(folder, STUDENTS.outside, STUDENTS.outside)
-    _empty(paths.nodes)
+    _mount_empty(paths.nodes)
     Path("/var/run").symlink_to("/run")
-    _terminals()
-    if SWITCH[0].exists():
-        _tunnel()
+    _mount_terminals()
+    if SWITCH_FOLDERS[0].exists():
+        _make_tun_device()
     for name, target in LINKS.items():
         Path("/dev", name).symlink_to(target)
     LAB_HOST_MARKER.parent.mkdir()
@@ -131,64 +136,66 @@ def arrange(paths: LabPaths, record: HostRecord) -> None:
         os.chown(folder, STUDENTS.outside, STUDENTS.outside)
 
 
-def _python(hidden: set[Path]) -> list[Path]:
-    """The folders with Python and its packages that would be hidden; none is in another one."""
-    found: list[Path] = []
+def _list_python_folders(hidden: set[Path]) -> list[Path]:
+    """Return the outermost folders of Python and its packages that would be hidden."""
+    folders: list[Path] = []
     for folder in sorted({Path(sys.prefix), Path(sys.base_prefix), *map(Path, sys.path)}):
-        is_new = not any(folder.is_relative_to(other) for other in found)
+        is_new = not any(folder.is_relative_to(other) for other in folders)
         if is_new and folder.is_dir() and hidden.intersection(folder.parents):
-            found.append(folder)
-    return found
+            folders.append(folder)
+    return folders
 
 
-def _with_passwords(folder: Path) -> list[Path]:
-    """The files there that have an address with a password, except apt's, which are all hidden."""
+def _find_files_with_passwords(folder: Path) -> list[Path]:
+    """Return the files that contain a URL with a password. apt's are hidden anyway."""
     options = ["--recursive", "--exclude-dir=apt", "--devices=skip", "--files-with-matches"]
     command = ["grep", *options, "--null", "--extended-regexp", PASSWORD, str(folder)]
-    found = subprocess.run(command, check=False, capture_output=True).stdout
-    return [Path(os.fsdecode(name)) for name in found.split(b"\0") if name]
+    output = subprocess.run(command, check=False, capture_output=True).stdout
+    return [Path(os.fsdecode(name)) for name in output.split(b"\0") if name]
 
 
-def _others(folder: Path, record: HostRecord) -> bool:
-    """True for somebody else's folder in a course that several users share."""
+def _is_foreign(folder: Path, record: HostRecord) -> bool:
+    """Tell whether a folder belongs to somebody else, in a course that several users share."""
     if ROOT.stat().st_uid == record.uid or not folder.exists():
         return False
     if folder.stat().st_uid in (record.uid, STUDENTS.outside):
         return False
-    return not ownership.mirrors(folder, record.uid, record.gid)
+    return not ownership.is_owned_by_every_viewer(folder, record.uid, record.gid)
 
 
-def _not_of_the_system(path: Path) -> bool:
-    """True for a folder at the top that the side must not see."""
+def _is_hidden_top_folder(path: Path) -> bool:
+    """Tell whether this is a top-level folder that the student's side must not see."""
     return path.name not in SYSTEM and path.is_dir() and not path.is_symlink()
 
 
-def visible(path: Path) -> bool:
-    """True if the student's side sees this path of the machine, so that notebooks may read it."""
+def is_visible(path: Path) -> bool:
+    """Tell whether the student's side sees this path of the machine."""
     path = path.absolute().resolve()
     top = Path(*path.parts[:2])
     if top.name in SYSTEM or top.is_file():  # a file at the top is not hidden
         return True
-    shown = [sys.prefix, sys.base_prefix, *IN_VAR, *([str(ROOT)] if IN_CHECKOUT else [])]
-    return any(path.is_relative_to(folder) for folder in shown)
+    visible_folders = [sys.prefix, sys.base_prefix, *IN_VAR, *([str(ROOT)] if IN_CHECKOUT else [])]
+    return any(path.is_relative_to(folder) for folder in visible_folders)
 
 
 def share(record: HostRecord, namespace: str, folders: Iterable[Path]) -> None:
-    """Lend folders to a side that runs."""
+    """Lend folders to the student's side of a running lab host."""
     lent = {folder: _lend(folder, record) for folder in folders}
     mounts = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
     os.setns(mounts, os.CLONE_NEWNS)
     for folder, tree in sorted(lent.items()):
-        if folder.is_mount() and _identity(folder.stat()) == _identity(os.fstat(tree)):
+        if folder.is_mount() and _identify_folder(folder.stat()) == _identify_folder(
+            os.fstat(tree)
+        ):
             os.close(tree)  # it was lent before
             continue
-        with lent_folders.opened(folder, make=True) as place:
+        with lent_folders.open_folder(folder, make=True) as place:
             os.fchdir(place)  # the side's /proc does not show this process
             idmap.attach(tree, Path())
 
 
-def _identity(folder: os.stat_result) -> tuple[int, int, int]:
-    """What two mounts of one folder have in common. Each bindfs has a device of its own."""
+def _identify_folder(folder: os.stat_result) -> tuple[int, int, int]:
+    """Return what two mounts of one folder have in common. With bindfs, the devices differ."""
     return folder.st_ino, folder.st_uid, folder.st_ctime_ns
 
 
@@ -198,16 +205,16 @@ def _lend(folder: Path, record: HostRecord) -> int:
     Raises MachineLacks; OSError if the path has a link.
     """
     owner = record.uid, record.gid
-    with lent_folders.pinned(folder, make=True, owner=owner) as source:
+    with lent_folders.pin_folder(folder, make=True, owner=owner) as source:
         tree = idmap.clone(source)
     taken_folders.give_back(folder, *owner)
     if _map_owner(tree, record):
         return tree
     os.close(tree)
-    return ownership.translated(folder, *owner)
+    return ownership.clone_with_bindfs(folder, *owner)
 
 
-def _read_only(folder: Path, record: HostRecord) -> int:
+def _clone_read_only(folder: Path, record: HostRecord) -> int:
     """Clone the mount of a folder that the side may only read."""
     tree = idmap.clone(folder)
     _map_owner(tree, record)
@@ -236,21 +243,21 @@ def _map_owner(tree: int, record: HostRecord) -> bool:
     return True
 
 
-def _empty(folder: Path, *, shared: bool = False) -> None:
-    """Put an empty folder in the place of one. `shared`: everybody may write to it, as to /tmp."""
+def _mount_empty(folder: Path, *, shared: bool = False) -> None:
+    """Mount an empty tmpfs on a folder. If it is `shared`, everybody may write to it."""
     folder.mkdir(exist_ok=True)
-    options = f"mode={'1777' if shared else '755'},size={LARGEST}"
+    options = f"mode={'1777' if shared else '755'},size={TMPFS_SIZE}"
     subprocess.run(["mount", "-t", "tmpfs", "-o", options, "halab", str(folder)], check=True)
 
 
-def _terminals() -> None:
+def _mount_terminals() -> None:
     """Give the side terminals of its own (mount(8), "Mount options for devpts")."""
     Path("/dev/pts").mkdir()
     options = "newinstance,ptmxmode=0666,mode=620"
     subprocess.run(["mount", "-t", "devpts", "-o", options, "halab", "/dev/pts"], check=True)
 
 
-def _tunnel() -> None:
+def _make_tun_device() -> None:
     """Give the side the device with which Open vSwitch makes a bridge (tun(4)).
 
     Everybody may use it, as on most machines: it changes only the network of who opens it.
@@ -261,7 +268,7 @@ def _tunnel() -> None:
     tunnel.chmod(0o666)
 
 
-def _show(trees: dict[Path, int]) -> None:
+def _attach_all(trees: dict[Path, int]) -> None:
     """Put each cloned mount in its place; a folder before those in it."""
     for path in sorted(trees):
         idmap.attach(trees[path], path)

@@ -14,9 +14,9 @@ from halab.host.user_ids import STUDENTS
 from halabctl.root_side.isolation import idmap
 
 #: What the side sees as /run/libvirt: the broker's filter, in place of libvirt's own socket.
-OPEN = Path("/run/halab/open")
+FILTERED_LIBVIRT_FOLDER = Path("/run/halab/open")
 #: The folders of Open vSwitch's daemons, which run on this side (ovs-vswitchd(8), "FILES").
-SWITCH = (Path("/run/openvswitch"), Path("/var/lib/openvswitch"))
+SWITCH_FOLDERS = (Path("/run/openvswitch"), Path("/var/lib/openvswitch"))
 SWITCH_DAEMONS = ("/usr/sbin/ovsdb-server", "/usr/sbin/ovs-vswitchd")
 _NS_GET_USERNS = 0xB701  # ioctl_ns(2)
 
@@ -35,7 +35,7 @@ def prepare(lab: Path) -> None:
     `lab` is the lab's folder. Raises OSError.
     """
     network = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-    _keep(fcntl.ioctl(network, _NS_GET_USERNS), USER)
+    _move_descriptor(fcntl.ioctl(network, _NS_GET_USERNS), USER)
     os.close(network)
     command = ["unshare", "--mount", "--ipc", "--propagation=private"]
     command += build_python_command("halabctl.root_side.isolation.student_mounts", str(lab))
@@ -44,11 +44,13 @@ def prepare(lab: Path) -> None:
         if not mounts.stdout.readline():
             raise OSError("the mounts of the student's side could not be made")
         for name, number in (("mnt", MOUNTS), ("ipc", IPC)):
-            _keep(os.open(f"/proc/{mounts.pid}/ns/{name}", os.O_RDONLY | os.O_CLOEXEC), number)
+            _move_descriptor(
+                os.open(f"/proc/{mounts.pid}/ns/{name}", os.O_RDONLY | os.O_CLOEXEC), number
+            )
 
 
-def command(*argv: str) -> list[str]:
-    """The command line that runs `argv` on this side; for root on the machine's side."""
+def build_command(*argv: str) -> list[str]:
+    """Return the command line with which the machine's root runs `argv` on the student's side."""
     supervisor = Process.from_pid(1).children[0]
     return [*build_entry_prefix(supervisor), *argv]
 
@@ -62,27 +64,29 @@ def end_orphans(*, switch: bool) -> None:
     # Debian's are links (update-alternatives(1)).
     spared = {os.path.realpath(daemon) for daemon in SWITCH_DAEMONS if switch}
     eventually(
-        lambda: not _killed(spared), within="fact", what="no program of a notebook is left over"
+        lambda: not _kill_orphans(spared),
+        within="fact",
+        what="no program of a notebook is left over",
     )
 
 
-def _killed(spared: set[str]) -> bool:
-    """Kill the orphans of this moment, but not these programs. False without any.
+def _kill_orphans(spared: set[str]) -> bool:
+    """Kill the present orphans unless they run a `spared` program; return whether there were any.
 
-    Their children are the next ones.
+    Their children then become orphans, so the caller must repeat this.
     """
-    found = False
+    has_killed = False
     for pid in Process.from_pid(1).children:
         with suppress(OSError):
             process, folder = Process.from_pid(pid), Path("/proc", str(pid))
-            theirs = folder.stat().st_uid - STUDENTS.outside in range(STUDENTS.count)
-            if theirs and process.alive and os.readlink(folder / "exe") not in spared:
+            is_students = folder.stat().st_uid - STUDENTS.outside in range(STUDENTS.count)
+            if is_students and process.alive and os.readlink(folder / "exe") not in spared:
                 process.kill()
-                found = True
-    return found
+                has_killed = True
+    return has_killed
 
 
-def _keep(descriptor: int, number: int) -> None:
+def _move_descriptor(descriptor: int, number: int) -> None:
     """Give a descriptor this number; programs that we start do not inherit it."""
     os.dup2(descriptor, number, inheritable=False)
     os.close(descriptor)

@@ -128,7 +128,9 @@ def stopped(tmp_path, monkeypatch):
             cluster_keeper.Keeper, "_connect", lambda _, saved, __: lab.given.append(saved)
         )
         monkeypatch.setattr(
-            cluster_keeper.Keeper, "_seen", lambda _: saved_clusters.read_cluster(lab.paths.records)
+            cluster_keeper.Keeper,
+            "_inspect",
+            lambda _: saved_clusters.read_cluster(lab.paths.records),
         )
         monkeypatch.setattr(cluster_keeper, "Network", lambda host: None)
         fence = SimpleNamespace(remove=lambda: None, start=lab.given.append)

@@ -69,7 +69,7 @@ def test_a_cause_is_named_with_the_command_that_removes_it(
     cib: Element, text: str, name: str, undo: str
 ) -> None:
     before = etree.tostring(cib)
-    (found,) = causes.causes(cib, without(text))
+    (found,) = causes.find_causes(cib, without(text))
     assert (found.name, found.undo) == (name, undo)
     assert (
         causes.advice(cib, without(text))
@@ -80,16 +80,16 @@ def test_a_cause_is_named_with_the_command_that_removes_it(
 
 def test_one_of_several_sets_is_named() -> None:
     sets = "".join(values("meta_attributes", "n", id, id) for id in ("a", "b"))
-    (found,) = causes.causes(within("rsc_defaults", sets), without('value="b"'))
+    (found,) = causes.find_causes(within("rsc_defaults", sets), without('value="b"'))
     assert found.undo == "crm_attribute --type rsc_defaults --name n --delete --set-name b"
 
 
 def test_a_parameter_of_an_agent_and_fencing_are_no_causes() -> None:
     params = values("instance_attributes", "ip", "1.1.1.1")
     cib = within("resources", f'<primitive id="R">{params}</primitive>')
-    assert causes.causes(cib, without("1.1.1.1")) == []
+    assert causes.find_causes(cib, without("1.1.1.1")) == []
     options = values(OPTIONS, "stonith-enabled", "false")
-    assert causes.causes(within("crm_config", options), without("stonith-enabled")) == []
+    assert causes.find_causes(within("crm_config", options), without("stonith-enabled")) == []
 
 
 def test_a_cib_that_pacemaker_refuses_is_no_cure() -> None:

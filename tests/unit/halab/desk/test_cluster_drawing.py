@@ -33,7 +33,7 @@ class Lab(list):
     def holders(self) -> dict[str, Sight]:
         return {node.name: sight for node, sight in zip(self, self.sights, strict=True)}
 
-    def further_addresses(self, node):
+    def list_extra_addresses(self, node):
         return getattr(node, "further", ())
 
 

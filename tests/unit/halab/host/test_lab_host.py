@@ -252,7 +252,7 @@ def test_a_lab_host_is_ended_whatever_its_records_say(
     monkeypatch: pytest.MonkeyPatch,
     version: str,
 ) -> None:
-    monkeypatch.setattr(ending, "_no_cgroups", lambda self: True)
+    monkeypatch.setattr(ending, "_try_remove_cgroups", lambda self: True)
     if version == "0.1":
         old(settings, about, holder)
     if version == "no record":

@@ -8,7 +8,7 @@ from halab.core.errors import LabError, Unreachable, UsageError
 from halab.core.settings import Settings
 from halab.lab.lab import Lab
 from halab.lab.node import Node
-from halabctl.root_side.engines.selection import engine_for
+from halabctl.root_side.engines.selection import make_engine
 from tests.unit.halab.core.test_inventory import machine
 
 
@@ -110,7 +110,7 @@ def test_only_on_a_libvirtd_of_its_own_a_lab_removes_other_machines(
         destroy=lambda name: None,
         undefine=undefined.append,
     )
-    engine = engine_for(lab.host)
+    engine = make_engine(lab.host)
     monkeypatch.setattr(engine, "hypervisor", hypervisor)
     monkeypatch.setattr(lab, "engine", engine)
     monkeypatch.setattr(lab, "network", SimpleNamespace(down=lambda: None))

@@ -114,7 +114,7 @@ def served_engine(inside, settings, tmp_path, monkeypatch):
         monkeypatch.setattr(where, name, value)
     for folder in (settings.paths.locks, settings.paths.progress):
         folder.mkdir()
-    with Broker(settings.paths.broker, os.getuid(), verbs.table(lab.host)) as broker:
+    with Broker(settings.paths.broker, os.getuid(), verbs.build_verb_table(lab.host)) as broker:
         thread = threading.Thread(target=broker.serve_forever, args=(0.02,))
         thread.start()
         engine.broker, engine.lab = broker, lab

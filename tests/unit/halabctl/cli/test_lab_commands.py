@@ -53,7 +53,7 @@ def test_a_command_that_needs_a_lab_exits_3_and_says_how_to_start_one(argv: list
 
 @pytest.mark.usefixtures("root")
 def test_down_without_a_lab_succeeds_every_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ending, "_no_cgroups", lambda self: True)
+    monkeypatch.setattr(ending, "_try_remove_cgroups", lambda self: True)
     assert [halab("down").exit_code, halab("down").exit_code] == [0, 0]
 
 

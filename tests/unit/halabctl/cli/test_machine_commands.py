@@ -51,7 +51,7 @@ def test_image_prints_nothing_but_json(monkeypatch: pytest.MonkeyPatch) -> None:
     engine = SimpleNamespace(prepare=lambda image, build: {})
     monkeypatch.setattr("os.geteuid", lambda: 0)
     monkeypatch.setattr(machine_commands, "Image", Unbuilt)
-    monkeypatch.setattr(machine_commands, "engine_for", lambda host: engine)
+    monkeypatch.setattr(machine_commands, "make_engine", lambda host: engine)
     monkeypatch.setattr(machine_commands, "require_for_image", lambda settings: None)
     result = halab("image", "--json")
     assert json.loads(result.stdout) == {"folder": "/cache/trixie-0", **Unbuilt.about}

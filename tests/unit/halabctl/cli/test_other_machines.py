@@ -25,7 +25,9 @@ def test_a_low_limit_of_inotify_is_named_and_respected(settings, tmp_path, monke
 def test_a_failed_build_shows_what_the_packages_script_said():
     cause = "dd: failed to open '/dev/urandom': No such file or directory"
     failed = "dpkg: error processing package pacemaker-common (--configure):"
-    said = str(builder._failure([cause, failed, *["Setting up more"] * 20, "E: setup failed"]))
+    said = str(
+        builder._explain_failure([cause, failed, *["Setting up more"] * 20, "E: setup failed"])
+    )
     assert cause in said and "E: setup failed" in said and "network" not in said
 
 

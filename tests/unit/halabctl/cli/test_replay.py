@@ -125,7 +125,7 @@ def test_a_whole_class_gets_no_labs(labs, tmp_path):
 
 
 def test_a_replay_has_a_teachers_settings_and_none_of_a_chapters_lab():
-    command = replays.command(load(engine="vm", nodes=2, uplink=True, timeout_scale=2))
+    command = replays.build_command(load(engine="vm", nodes=2, uplink=True, timeout_scale=2))
     assert '"timeout_scale":2' in command[-1]
     assert not any(word in command[-1] for word in ("engine", "nodes", "uplink"))
 

@@ -20,7 +20,7 @@ IMAGE = "trixie-0123456789ab"
 def made(about: dict, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Settings:
     """A lab, what is left of another one, two images, and files that halab did not make."""
     monkeypatch.setattr("os.geteuid", lambda: 0)
-    monkeypatch.setattr(ending, "_no_cgroups", lambda self: True)
+    monkeypatch.setattr(ending, "_try_remove_cgroups", lambda self: True)
     (settings.state / "other" / "keys").mkdir(parents=True)
     (settings.state / "somebody").mkdir()
     (settings.state / "somebody" / "file").write_text("not ours")

@@ -318,7 +318,7 @@ def test_names_may_have_digits_capitals_and_underscores_and_each_case_counts(rea
     assert name in runner.list_chapters() and maximum_points.compute_for_chapter(name) == 5
     TypeAdapter(list[verbs.CheckName]).validate_python(list(maximum_points.collect_checks([name])))
     TypeAdapter(verbs.ChapterName).validate_python(name)
-    TypeAdapter(verbs.KeptName).validate_python(f"{name}-{'0' * 12}")
+    TypeAdapter(verbs.SnapshotName).validate_python(f"{name}-{'0' * 12}")
     TypeAdapter(verbs.Reason).validate_python(f"halab reset {name}")
 
 

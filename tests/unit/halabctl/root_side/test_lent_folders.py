@@ -22,7 +22,7 @@ def work(tmp_path, settings, monkeypatch):
     (tmp_path / "own-link").symlink_to("work")
     settings.paths.records.mkdir(parents=True)
     write_record(settings.paths.process_record, Process.from_pid(os.getpid()))
-    lent_folders.note(settings.paths, [tmp_path / "work"])
+    lent_folders.record_lent(settings.paths, [tmp_path / "work"])
     monkeypatch.setattr(lent_folders, "load", lambda: settings)
     return tmp_path / "work"
 
@@ -32,24 +32,24 @@ def work(tmp_path, settings, monkeypatch):
     [("own-link/latest/x", "work/run/x"), ("work/../home/x", "home/x"), ("work/run/..", "work")],
 )
 def test_the_users_own_links_and_those_that_stay_inside_are_resolved(work, typed, meant):
-    assert lent_folders.resolved(work.parent / typed) == work.parent / meant
+    assert lent_folders.resolve(work.parent / typed) == work.parent / meant
 
 
 @pytest.mark.parametrize("typed", ["work/out/x", "own-link/out/x", "home/../work/out/a/b"])
 def test_a_link_out_of_a_lent_folder_is_refused(work, typed):
     with pytest.raises(UsageError, match="is a link out of"):
-        lent_folders.resolved(work.parent / typed)
+        lent_folders.resolve(work.parent / typed)
 
 
 @pytest.mark.parametrize("name", ["out", "out/new"])
 def test_a_link_that_comes_later_is_not_followed(work, name):
-    with pytest.raises(NotADirectoryError), lent_folders.opened(work / name, make=True):
+    with pytest.raises(NotADirectoryError), lent_folders.open_folder(work / name, make=True):
         pass
     assert not list((work.parent / "home").iterdir())
 
 
 def test_a_pinned_folder_stays_the_same_when_a_link_takes_its_name(work):
-    with lent_folders.pinned(work / "run") as folder:
+    with lent_folders.pin_folder(work / "run") as folder:
         (work / "run").rename(work / "moved")
         (work / "out").rename(work / "run")
         (folder / "report").touch()
@@ -57,9 +57,9 @@ def test_a_pinned_folder_stays_the_same_when_a_link_takes_its_name(work):
 
 
 def test_a_stopped_lab_has_no_folders(work, settings):
-    assert lent_folders.recorded() == [work]
+    assert lent_folders.list_lent() == [work]
     settings.paths.process_record.unlink()
-    assert lent_folders.recorded() == []
+    assert lent_folders.list_lent() == []
 
 
 def test_a_report_replaces_a_link_to_a_device(work):

@@ -18,13 +18,13 @@ def status(tmp_path: Path, bounding: str) -> Path:
 
 
 def test_the_capabilities_that_docker_does_not_grant_are_named(tmp_path: Path) -> None:
-    found, _ = permissions.for_every_lab(status(tmp_path, DOCKERS))
+    found, _ = permissions.check_for_every_lab(status(tmp_path, DOCKERS))
     assert found.refused == "without NET_ADMIN, SYS_ADMIN, SYS_BOOT, SYS_PTRACE"
     assert "--cap-add NET_ADMIN --cap-add SYS_ADMIN" in found.fix
 
 
 def test_a_privileged_container_has_all_capabilities(tmp_path: Path) -> None:
-    found, _ = permissions.for_every_lab(status(tmp_path, "000001ffffffffff"))
+    found, _ = permissions.check_for_every_lab(status(tmp_path, "000001ffffffffff"))
     assert found.refused == ""
 
 
@@ -35,4 +35,4 @@ def test_a_control_group_may_be_kept_from_devices(
     (tmp_path / "devices").mkdir()
     (tmp_path / "devices" / "devices.list").write_text(allowed)
     monkeypatch.setattr(cgroups, "ROOT", tmp_path)
-    assert permissions._devices_are_limited() == limited
+    assert permissions._has_device_limits() == limited

@@ -68,7 +68,7 @@ def test_a_new_account_never_leaves_the_list_of_users_empty(tmp_path, monkeypatc
     monkeypatch.setattr(daemons, "Path", lambda _: tmp_path)
     monkeypatch.setattr(os.path, "ismount", lambda _: True)
     monkeypatch.setattr(Path, "open", watched)
-    daemons._account("student", 7)
+    daemons._add_account("student", 7)
     assert (tmp_path / "group").read_text() == "root:x:0:\nstudent:x:7:\n"
     assert min(sizes) > 0
 

@@ -176,7 +176,7 @@ def test_a_bridge_of_that_name_is_somebody_elses(
 def test_the_nodes_ask_a_name_server_that_other_machines_can_reach(
     files: list[str], asked: str | None
 ) -> None:
-    assert system_host.nameserver(files) == asked
+    assert system_host.find_nameserver(files) == asked
 
 
 def test_chapter_01_is_left_out_for_it_switches_the_network_off(system: Settings) -> None:

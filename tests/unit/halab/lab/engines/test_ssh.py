@@ -74,7 +74,7 @@ class Link:
 
 
 def test_the_engine_has_no_hypervisor_and_says_so(settings: Settings) -> None:
-    made = selection.engine_for(Host(settings))
+    made = selection.make_engine(Host(settings))
     assert isinstance(made, ExistingMachines)
     # An empty URI would be libvirt's default: this machine's own domains.
     with pytest.raises(UsageError, match=r"cannot use a hypervisor(?s:.*)engine lxc or vm"):

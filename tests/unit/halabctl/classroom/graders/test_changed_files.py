@@ -116,7 +116,7 @@ def test_a_repository_that_comes_after_the_first_look_counts(tmp_path, monkeypat
     lab = SimpleNamespace(host=host, engine=SimpleNamespace(own_files=lambda node: []))
     lab.settings = SimpleNamespace(identities=[SimpleNamespace(name="pacemaker01")])
     monkeypatch.setattr(changed_files, "get_current_lab", lambda: lab)
-    monkeypatch.setattr(changed_files, "first_process", lambda name: 1)
+    monkeypatch.setattr(changed_files, "find_first_process", lambda name: 1)
     monkeypatch.setattr(
         changed_files, "find_changed_programs", lambda root, golden, known: set(known)
     )

@@ -34,7 +34,7 @@ def lent(home, *named):
             folder.mkdir(exist_ok=True)
             names.add(folder.name)
 
-    host = SimpleNamespace(record=SimpleNamespace(two_sides=True))
+    host = SimpleNamespace(record=SimpleNamespace(has_two_sides=True))
     with patch.object(own_folders.lending, "share", share):
         own_folders.lend(host, [home / "runs", home / "work"], named)
     return names

@@ -217,7 +217,7 @@ def test_a_half_message_is_refused_when_its_time_is_over(
 ) -> None:
     half = request("start", node="pacemaker01")[:-1]
     assert "ended before its line" in say(client, half)["expected"]
-    monkeypatch.setattr(listener, "PATIENCE", 0.1)
+    monkeypatch.setattr(listener, "CLIENT_TIMEOUT", 0.1)
     assert "no whole request" in say(client, half, end=False)["expected"]
     assert lab.done == []
 
@@ -238,7 +238,7 @@ def test_without_a_broker_the_client_says_how_to_start_one(tmp_path: Path) -> No
 def test_a_flood_of_silent_clients_delays_others_and_stops_nobody(
     client: Client, server: Broker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(listener, "PATIENCE", 0.3)
+    monkeypatch.setattr(listener, "CLIENT_TIMEOUT", 0.3)
     threads = threading.active_count()
     silent = [connected(client) for _ in range(listener.CONNECTIONS)]
     assert client.ask("state", NodeState, node="x") is NodeState.PAUSED

@@ -51,7 +51,7 @@ def keeper(engine, monkeypatch):
     """No command of the keeper may reach this machine's network."""
     monkeypatch.setattr(cluster_keeper.Keeper, "_connect", lambda *_: None)
     monkeypatch.setattr(
-        cluster_keeper.Keeper, "_seen", lambda _: saved_clusters.Cluster(nodes=engine.defined)
+        cluster_keeper.Keeper, "_inspect", lambda _: saved_clusters.Cluster(nodes=engine.defined)
     )
     monkeypatch.setattr(cluster_keeper, "Network", lambda host: SimpleNamespace(up=lambda: None))
     return cluster_keeper.Keeper(engine, SimpleNamespace(remove=lambda: None))
@@ -161,7 +161,7 @@ def test_disks_boot_without_their_record(keeper, engine, text):
 @pytest.fixture
 def crowded(keeper, engine, monkeypatch):
     """A student's kept cluster takes more than the limit, and an incident has begun."""
-    monkeypatch.setattr(cluster_keeper, "LARGEST", 0)
+    monkeypatch.setattr(cluster_keeper, "MAX_KEPT_BYTES", 0)
     build(engine, "mine")
     keeper.set_aside(saved_clusters.INCIDENT)
     build(engine, "incident")

@@ -85,7 +85,7 @@ def broker(settings, about, engine, monkeypatch):
         yield settings.cache / name
 
     keeper = SimpleNamespace(lock=threading.RLock(), save=lambda: None)
-    monkeypatch.setattr(verbs, "engine_for", lambda host: engine)
+    monkeypatch.setattr(verbs, "make_engine", lambda host: engine)
     monkeypatch.setattr(verbs, "Keeper", lambda engine, fence: keeper)
     monkeypatch.setattr(verbs.reference, "using", using)
     return verbs.Verbs(Host(settings))

@@ -13,9 +13,9 @@ from halabctl.root_side.broker import fence_daemon
 from halabctl.root_side.broker.fence_daemon import (
     CONF,
     KEY,
-    OTHER,
     SOCKET,
     STRANGER,
+    STRANGER_FILE,
     USER,
     FenceDaemon,
 )
@@ -86,7 +86,7 @@ def test_a_daemon_survives_sigpipe_and_starts_again_until_it_is_stopped(tmp_path
         assert device.running
     finally:
         device.stop()
-    assert not device.running and not device._alive("fence_virtd.loop")
+    assert not device.running and not device._is_alive("fence_virtd.loop")
     (line,) = (tmp_path / "fence_virtd.log").read_text().splitlines()
     assert "fence_virtd ended with status 7" in line
 
@@ -107,4 +107,4 @@ def test_the_stranger_and_the_way_into_a_node_are_those_of_the_labs_libvirt(
     device.powers()
     host: Any = device.host
     assert sum(way_in in command for command in host.commands) == 1
-    assert host.files[OTHER] == device.stranger.encode()
+    assert host.files[STRANGER_FILE] == device.stranger.encode()

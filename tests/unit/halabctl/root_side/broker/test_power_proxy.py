@@ -17,7 +17,13 @@ from hypothesis import given
 from halab.core.settings import Settings
 from halab.core.timeouts import eventually, stays
 from halabctl.root_side.broker import power_proxy
-from halabctl.root_side.broker.power_proxy import Message, allowed, framed, messages, refusal
+from halabctl.root_side.broker.power_proxy import (
+    Message,
+    add_length,
+    build_refusal,
+    is_allowed,
+    read_messages,
+)
 from tests.damage import PROPERTY, damaged_bytes
 
 OURS, OTHER = UUID(Settings().identities[0].uuid), UUID(int=7)
@@ -44,7 +50,7 @@ def call(
 
 
 def passes(message: Message) -> bool:
-    return allowed(message, URI, {OURS})
+    return is_allowed(message, URI, {OURS})
 
 
 @pytest.mark.parametrize("procedure", [2, 3, 60, 66, 110, 360, 51, 273, 16, 212, 23, 24])
@@ -111,7 +117,7 @@ def test_a_sign_of_life_passes() -> None:
 
 
 def test_a_refusal_is_libvirts_error_of_that_call() -> None:
-    data = refusal(call(10))
+    data = build_refusal(call(10))
     assert struct.unpack(">I", data[:4])[0] == len(data)
     answer = Message.parse(data[4:])
     assert (answer.procedure, answer.kind, answer.serial, answer.status) == (
@@ -127,11 +133,11 @@ def test_a_refusal_is_libvirts_error_of_that_call() -> None:
 
 
 def test_messages_end_with_the_stream_or_with_what_is_none() -> None:
-    whole = framed(b"x" * 24)
-    assert list(messages(io.BytesIO(whole * 2).read)) == [b"x" * 24] * 2
-    assert list(messages(io.BytesIO(whole + whole[:10]).read)) == [b"x" * 24]
-    assert list(messages(io.BytesIO(framed(b"short")).read)) == []
-    assert list(messages(io.BytesIO(struct.pack(">I", 1 << 31)).read)) == []
+    whole = add_length(b"x" * 24)
+    assert list(read_messages(io.BytesIO(whole * 2).read)) == [b"x" * 24] * 2
+    assert list(read_messages(io.BytesIO(whole + whole[:10]).read)) == [b"x" * 24]
+    assert list(read_messages(io.BytesIO(add_length(b"short")).read)) == []
+    assert list(read_messages(io.BytesIO(struct.pack(">I", 1 << 31)).read)) == []
 
 
 @PROPERTY

@@ -45,7 +45,7 @@ def watched(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Callable[...
                 ended.set()
             return SimpleNamespace(free=now * MIB)
 
-        monkeypatch.setattr(space_guard, "EVERY", 0)
+        monkeypatch.setattr(space_guard, "POLL_INTERVAL", 0)
         monkeypatch.setattr(space_guard.shutil, "disk_usage", usage)
         space_guard.watch(machines, ended)
         return machines.paused

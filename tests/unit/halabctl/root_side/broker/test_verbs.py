@@ -55,7 +55,7 @@ class Recorder:
 @pytest.fixture
 def engine(monkeypatch: pytest.MonkeyPatch) -> Recorder:
     engine = Recorder()
-    monkeypatch.setattr(verbs, "engine_for", lambda host: engine)
+    monkeypatch.setattr(verbs, "make_engine", lambda host: engine)
     keeper = SimpleNamespace(lock=threading.Lock(), save=lambda: None)
     monkeypatch.setattr(verbs, "Keeper", lambda engine, fence: keeper)
     return engine
@@ -73,7 +73,7 @@ def fence(monkeypatch: pytest.MonkeyPatch) -> Recorder:
 def lab(settings: Settings, engine: Recorder, fence: Recorder) -> Iterator[Lab]:
     settings.folder.mkdir(parents=True)
     lab = Lab(settings)
-    with Broker(settings.paths.broker, os.getuid(), verbs.table(lab.host)) as broker:
+    with Broker(settings.paths.broker, os.getuid(), verbs.build_verb_table(lab.host)) as broker:
         thread = threading.Thread(target=broker.serve_forever, args=(0.01,))
         thread.start()
         yield lab
@@ -100,7 +100,7 @@ def test_every_verb_about_a_node_refuses_another_name(
     arguments = {"make_disk": {**keys, "configured": True}, "runs": {"program": "sshd"}}
     about_nodes = [
         verb
-        for verb, function in verbs.table(lab.host).items()
+        for verb, function in verbs.build_verb_table(lab.host).items()
         if "node" in inspect.signature(function).parameters
     ]
     assert len(about_nodes) > 10
@@ -171,9 +171,9 @@ def test_a_notebook_cannot_fill_the_disk_with_copies(
 
 def test_updates_do_not_use_up_the_limit_of_copies(lab, engine, monkeypatch):
     folder = lab.settings.paths.snapshots
-    names = [f"05-apache-{number:012x}" for number in range(verbs.MOST_KEPT + 2)]
+    names = [f"05-apache-{number:012x}" for number in range(verbs.MAX_SNAPSHOTS + 2)]
     (folder / f"04-virtual-ip-{0:012x}").mkdir(parents=True)
-    monkeypatch.setattr(verbs, "ROOM", 0)
+    monkeypatch.setattr(verbs, "MIN_FREE_BYTES", 0)
     monkeypatch.setitem(RESULTS, "kept_disks", [])
     for name in names:
         lab.engine.keep_disks(name)

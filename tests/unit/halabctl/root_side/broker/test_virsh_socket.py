@@ -13,7 +13,7 @@ import pytest
 
 from halab.core.errors import LabError
 from halabctl.root_side.broker import power_proxy, virsh_socket
-from halabctl.root_side.broker.power_proxy import Message, framed, messages
+from halabctl.root_side.broker.power_proxy import Message, add_length, read_messages
 from tests.unit.halabctl.root_side.broker.test_power_proxy import (
     OTHER,
     OURS,
@@ -25,12 +25,12 @@ from tests.unit.halabctl.root_side.broker.test_power_proxy import (
 
 
 def send(stream, message):
-    stream.write(framed(struct.pack(">IIiiIi", *message[:6]) + message.body))
+    stream.write(add_length(struct.pack(">IIiiIi", *message[:6]) + message.body))
     stream.flush()
 
 
 def receive(stream):
-    return Message.parse(next(messages(stream.read)))
+    return Message.parse(next(read_messages(stream.read)))
 
 
 @pytest.fixture

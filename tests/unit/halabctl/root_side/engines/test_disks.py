@@ -11,7 +11,7 @@ import pytest
 from halab.core.command import quote, run_here
 from halab.core.errors import LabError
 from halabctl.root_side.engines.lxc import Lxc
-from halabctl.root_side.engines.vm import Vm, archive
+from halabctl.root_side.engines.vm import Vm, build_archive
 from tests.needs import needs_mounts
 
 pytestmark = needs_mounts
@@ -245,7 +245,7 @@ def test_root_opens_no_link_in_the_folder_of_an_older_machine(
 def test_a_machine_gets_new_files(host, node, machine):
     files = {"/etc/key": ("new", 0o600)}
     Vm(host).replace_files(node, files)
-    assert machine["identity"].read_bytes() == archive(files)
+    assert machine["identity"].read_bytes() == build_archive(files)
     assert Vm(host).own_files(node) == ["/etc/key"]
 
 

@@ -104,7 +104,7 @@ def test_a_container_starts_on_a_machine_where_its_monitor_is_always_late(settin
     engine, starts = lxc(FakeHost(settings)), []
     engine.hypervisor.start = lambda name: starts.append(time.monotonic())
     engine.hypervisor.destroy = lambda name: None
-    monkeypatch.setattr(engine, "_monitored", lambda node: time.monotonic() > starts[-1] + 0.7)
+    monkeypatch.setattr(engine, "_is_monitored", lambda node: time.monotonic() > starts[-1] + 0.7)
     engine.start(settings.identities[0])
     assert time.monotonic() > starts[-1] + 0.7
 

@@ -37,7 +37,7 @@ def settings() -> Settings:
 
 
 def test_a_machine_that_has_what_a_node_needs_is_let_in(settings: Settings) -> None:
-    ssh_admission.refuse(settings.identities[0], SEEN, settings)
+    ssh_admission.require_suitable(settings.identities[0], SEEN, settings)
 
 
 @pytest.mark.parametrize(
@@ -79,7 +79,7 @@ def test_a_machine_that_lacks_one_thing_is_refused_with_it(
 ) -> None:
     seen = SEEN | changed if changed else {}
     with pytest.raises(kind, match=says) as refusal:
-        ssh_admission.refuse(settings.identities[0], seen, settings)
+        ssh_admission.require_suitable(settings.identities[0], seen, settings)
     assert "pacemaker01 (192.168.100.21)" in str(refusal.value)
 
 
@@ -88,17 +88,19 @@ def test_an_earlier_labs_cluster_may_hold_the_virtual_ip_and_is_told_of(settings
         "addresses": ADDRESSES.replace("127.0.0.1", "192.168.100.100"),
         "there": "/etc/corosync/corosync.conf ",
     }
-    ssh_admission.refuse(settings.identities[0], seen, settings)
-    assert "would be lost: pacemaker01" in ssh_admission.consent(settings, {"pacemaker01": seen})
-    assert "lost" not in ssh_admission.consent(settings, {"pacemaker01": SEEN})
+    ssh_admission.require_suitable(settings.identities[0], seen, settings)
+    assert "would be lost: pacemaker01" in ssh_admission.describe_consequences(
+        settings, {"pacemaker01": seen}
+    )
+    assert "lost" not in ssh_admission.describe_consequences(settings, {"pacemaker01": SEEN})
 
 
 @pytest.mark.parametrize("web", ["/var/www/html/index.html ", " LISTEN 0 511 *:80 *:*"])
 def test_a_web_server_that_is_there_is_told_of(settings: Settings, web: str) -> None:
-    assert "overwritten: pacemaker01" in ssh_admission.consent(
+    assert "overwritten: pacemaker01" in ssh_admission.describe_consequences(
         settings, {"pacemaker01": SEEN | {"web": web}}
     )
-    assert "web server" not in ssh_admission.consent(settings, {"pacemaker01": SEEN})
+    assert "web server" not in ssh_admission.describe_consequences(settings, {"pacemaker01": SEEN})
 
 
 @pytest.fixture

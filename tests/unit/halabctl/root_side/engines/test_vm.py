@@ -15,7 +15,7 @@ from halab.core.settings import Settings, load
 from halab.lab.engines.domains import TRANSLATION_CACHE_MIB
 from halabctl.root_side.engines import guest_agent
 from halabctl.root_side.engines import vm as vm_engine
-from halabctl.root_side.engines.vm import Vm, archive
+from halabctl.root_side.engines.vm import Vm, build_archive
 from halabctl.root_side.images.root_file_system import Image
 
 IP = '[{"ifname":"eth0","flags":["UP"],"addr_info":[{"local":"192.168.100.10","prefixlen":24}]}]'
@@ -134,7 +134,7 @@ def test_a_disk_that_cannot_be_made_is_the_labs_fault(settings: Settings) -> Non
 
 
 def test_the_archive_holds_the_files_with_their_modes_for_root_and_fills_sectors() -> None:
-    data = archive({"/root/.ssh/key": ("é\n", 0o600), "/etc/hostname": ("a\n", 0o644)})
+    data = build_archive({"/root/.ssh/key": ("é\n", 0o600), "/etc/hostname": ("a\n", 0o644)})
     assert len(data) % 512 == 0
     with tarfile.open(fileobj=io.BytesIO(data)) as tar:
         assert [(m.name, m.mode, m.uid, m.size) for m in tar] == [

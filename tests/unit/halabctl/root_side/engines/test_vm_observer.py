@@ -5,7 +5,7 @@ import pytest
 from halab.access.addresses import Place
 from halab.core.errors import LabError
 from halabctl.root_side.engines import vm_observer
-from halabctl.root_side.engines.vm_observer import Poller, guest_holds
+from halabctl.root_side.engines.vm_observer import Poller, has_address
 
 VIP = "192.168.100.100"
 
@@ -14,8 +14,8 @@ def test_without_libvirt_nothing_is_known(monkeypatch: pytest.MonkeyPatch) -> No
     def gone(*_: object) -> dict:
         raise LabError("libvirtd answers")
 
-    monkeypatch.setattr(vm_observer, "guest_addresses", gone)
-    assert guest_holds(None, "pacemaker01", VIP) is None
+    monkeypatch.setattr(vm_observer, "read_guest_addresses", gone)
+    assert has_address(None, "pacemaker01", VIP) is None
 
 
 def test_a_machine_that_hangs_is_unknown_until_it_answers_and_holds_up_no_other(
@@ -29,7 +29,7 @@ def test_a_machine_that_hangs_is_unknown_until_it_answers_and_holds_up_no_other(
             answered.set()
         return {VIP: Place("eth0", 24)}
 
-    monkeypatch.setattr(vm_observer, "guest_addresses", addresses)
+    monkeypatch.setattr(vm_observer, "read_guest_addresses", addresses)
     poller = Poller(["pacemaker01", "pacemaker02"], VIP)
     assert [poller.poll(0.05) for _ in range(2)] == [{"pacemaker01": True, "pacemaker02": None}] * 2
     wakes.set()

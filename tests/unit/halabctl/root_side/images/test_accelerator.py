@@ -14,7 +14,9 @@ PANIC = "[    0.9] Kernel panic - not syncing: VFS: Unable to mount root fs on u
 @pytest.fixture
 def cached(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Settings:
     settings.cache.mkdir()
-    monkeypatch.setattr(accelerator, "_machine", lambda kernel: ["this machine", str(kernel)])
+    monkeypatch.setattr(
+        accelerator, "_identify_machine", lambda kernel: ["this machine", str(kernel)]
+    )
     return settings
 
 
@@ -25,7 +27,7 @@ def probe_finds(monkeypatch: pytest.MonkeyPatch, why: str) -> list[Path]:
         asked.append(kernel)
         return why
 
-    monkeypatch.setattr(accelerator, "trouble", trouble)
+    monkeypatch.setattr(accelerator, "find_kvm_problem", trouble)
     return asked
 
 
@@ -46,7 +48,7 @@ def test_a_guest_that_hangs_is_told_from_one_that_never_spoke() -> None:
 
 
 def test_a_device_that_may_not_be_opened_says_so(tmp_path: Path) -> None:
-    assert accelerator.trouble(KERNEL, tmp_path) == f"{tmp_path}: Is a directory"
+    assert accelerator.find_kvm_problem(KERNEL, tmp_path) == f"{tmp_path}: Is a directory"
 
 
 @pytest.mark.parametrize(("why", "chosen"), [("", "kvm"), ("it hangs", "tcg")])
@@ -129,4 +131,4 @@ def test_kvm_asked_for_where_it_does_not_work_is_refused_with_the_reason(
 )
 def test_what_is_no_memory_of_this_machine_is_none(cached: Settings, text: str) -> None:
     (cached.cache / "accelerator.json").write_text(text)
-    assert accelerator.remembered(cached, KERNEL) is None
+    assert accelerator.read_cached_answer(cached, KERNEL) is None

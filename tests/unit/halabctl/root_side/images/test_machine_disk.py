@@ -26,7 +26,7 @@ def about(corosync: str) -> str:
 def machine(settings: Settings) -> MachineImage:
     """Over a golden image that looks whole."""
     golden = Image(settings)
-    for path in (*machine_disk.KEPT, "sbin/init", "usr/sbin/policy-rc.d", "dev/null"):
+    for path in (*machine_disk.RESTORED_FILES, "sbin/init", "usr/sbin/policy-rc.d", "dev/null"):
         (golden.rootfs / path).parent.mkdir(parents=True, exist_ok=True)
         (golden.rootfs / path).write_text(f"golden {path}\n")
     (golden.folder / "image.json").write_text(about("3.1.9-2"))

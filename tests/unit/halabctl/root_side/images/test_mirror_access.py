@@ -11,12 +11,16 @@ from halab.core import manifests
 from halab.core.errors import ImageError
 from halab.core.settings import load
 from halabctl.root_side.images import chapter_packages
-from halabctl.root_side.images.root_file_system import HEADS, Image
+from halabctl.root_side.images.root_file_system import CLUSTER_PACKAGES, Image
 from tests.unit.mirror import PASSWORD, behind_a_proxy, configure_apt, package, publish
 
 RECORD = manifests.read_all()["11-load-balancing"].model_copy(update={"packages": ("haproxy",)})
 #: What the image offers, as (name, version, depends). Its root file system has libssl.
-OFFERED = [*((name, "1") for name in HEADS), ("libssl", "1"), ("pcs", "1", "libssl (= 1)")]
+OFFERED = [
+    *((name, "1") for name in CLUSTER_PACKAGES),
+    ("libssl", "1"),
+    ("pcs", "1", "libssl (= 1)"),
+]
 
 
 @pytest.fixture
@@ -26,7 +30,7 @@ def mirror(tmp_path, monkeypatch):
         configure_apt(monkeypatch, tmp_path, f'Acquire::http::Proxy "{found.proxy}";')
         monkeypatch.setenv("HALAB_MIRROR", found.url)
         unsigned = f"deb [trusted=yes] {found.url} trixie main\n"
-        monkeypatch.setattr(chapter_packages, "_sources", lambda *_: unsigned)
+        monkeypatch.setattr(chapter_packages, "_render_sources", lambda *_: unsigned)
         yield found
 
 

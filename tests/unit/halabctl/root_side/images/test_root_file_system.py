@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from halab.core.errors import ImageError, LabError, MachineLacks
 from halab.core.settings import Settings, load
 from halabctl.root_side.images import root_file_system
-from halabctl.root_side.images.root_file_system import BASE, Image, parse_packages
+from halabctl.root_side.images.root_file_system import BASE_PACKAGES, Image, parse_packages
 from tests.damage import PROPERTY, damaged
 
 PACKAGES = """\
@@ -77,7 +77,7 @@ def test_another_package_is_another_recipe(
     settings: Settings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = Image(settings).digest
-    monkeypatch.setattr(root_file_system, "BASE", (*BASE, "cowsay"))
+    monkeypatch.setattr(root_file_system, "BASE_PACKAGES", (*BASE_PACKAGES, "cowsay"))
     assert Image(settings).digest != before
 
 

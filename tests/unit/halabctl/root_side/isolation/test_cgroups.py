@@ -37,20 +37,20 @@ def test_a_limit_is_for_the_whole_lab_on_v1_and_v2(
         for name in (file, "pids.max"):
             (folder / name).write_text("max")
         monkeypatch.setattr(cgroups, "list_folders", lambda lab, folder=folder: [folder])
-        cgroups.limit("ha", Limits(memory=1000, processes=10, node_processes=5))
+        cgroups.apply_limits("ha", Limits(memory=1000, processes=10, node_processes=5))
         assert (folder / file).read_text() == "1000"
         assert (folder / "pids.max").read_text() == "10"
 
 
 def test_only_controllers_that_the_machine_has_are_enabled(v2: Path) -> None:
     (v2 / "cgroup.controllers").write_text("memory\n")
-    cgroups._enable(v2)
+    cgroups._enable_controllers(v2)
     assert (v2 / "cgroup.subtree_control").read_text() == "+memory"
 
 
 def test_without_any_controller_nothing_is_written(v2: Path) -> None:
     (v2 / "cgroup.controllers").write_text("rdma\n")
-    cgroups._enable(v2)
+    cgroups._enable_controllers(v2)
     assert not (v2 / "cgroup.subtree_control").exists()
 
 

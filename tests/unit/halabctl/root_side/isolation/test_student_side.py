@@ -121,7 +121,7 @@ def test_it_sees_its_own_lab_and_no_disk_image_or_home(cell: Cell, folder: Path)
     ],
 )
 def test_which_folders_of_the_machine_it_sees(path: Path, seen: bool) -> None:
-    assert student_mounts.visible(path) == seen
+    assert student_mounts.is_visible(path) == seen
 
 
 def test_it_sees_no_other_folder_at_the_top(cell: Cell, folder: Path) -> None:
