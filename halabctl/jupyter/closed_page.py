@@ -51,7 +51,8 @@ async def _until_replaced(relay: asyncio.Server, offered: Callable[[], None]) ->
     offer = None
     if not container.is_tied_to_this_process():  # or the new JupyterLab would end with this process
         with suppress(OSError):  # a page on another address has the same port
-            offer = await asyncio.start_unix_server(asked, _name(relay.sockets[0].getsockname()[1]))
+            port = relay.sockets[0].getsockname()[1]
+            offer = await asyncio.start_unix_server(asked, _name(port))
     try:
         offered()
         await replaced.wait()

@@ -28,6 +28,8 @@ from halabctl.jupyter import last_replay
 #: The first page that a student sees, and the part of it that `overview.md.j2` writes.
 WELCOME = "welcome.md"
 PART = re.compile(r"<!-- overview -->.*<!-- end of the overview -->\n", re.S)
+#: Seconds between two updates of the page.
+REFRESH_INTERVAL = 2
 
 
 @dataclass
@@ -35,6 +37,7 @@ class Row:
     """A chapter, what it is worth, and the student's last grade."""
 
     facts: chapters.Overview
+    #: The part of the course: "one", "two", or "own" for a teacher's chapter.
     part: str
     worth: float
     grade: Chapter | None = None
@@ -42,7 +45,7 @@ class Row:
     passed: tuple[bool, ...] = ()
     #: The note on answers that the cluster has, but the notebook lacks.
     missing: str = ""
-    #: An exercise has been checked that the grade does not know in this state.
+    #: An exercise has passed or failed since the chapter's grade, so that grade is outdated.
     has_news: bool = False
     #: The points of the last replay of a hand-in, if they differ from those of the grade.
     replayed: float | None = None
@@ -65,8 +68,10 @@ class Overview:
         records = chapters.all_manifests()
         for name in chapters.select_runnable(list(records), settings):
             facts = chapters.read_overview(name, student_edition.read(name, settings.node_name))
-            part = "two" if records[name].optional else "one"
-            part = part if records[name].folder == NOTEBOOKS else "own"
+            if records[name].folder != NOTEBOOKS:
+                part = "own"
+            else:
+                part = "two" if records[name].optional else "one"
             self.rows[name] = Row(facts, part, maximum_points.compute_for_chapter(name))
         #: The overview as `refresh` has last put it on the page.
         self._shown = ""
@@ -96,7 +101,6 @@ class Overview:
         rows, attempts = self.count(), []
         with suppress(LabError):
             attempts = incident_record.read_attempts(self.paths)
-        values = {"rows": rows, "attempts": attempts, "elsewhere": self.elsewhere}
         cluster = whose_cluster.find_place(self.paths)
         is_open = cluster.chapter in self.rows and not self.rows[cluster.chapter].is_finished
         step = cluster.step if is_open else None
@@ -105,29 +109,35 @@ class Overview:
         if chosen and not step and not chosen.is_finished:
             following = chosen
         place = step and {"url": step.url, "title": rename_nodes(step.place, self._node_name)}
-        way = {"next": following, "place": place, "way_back": cluster.way_back}
-        return render("overview.md.j2", **way, **values)
+        return render(
+            "overview.md.j2",
+            rows=rows,
+            attempts=attempts,
+            elsewhere=self.elsewhere,
+            next=following,
+            place=place,
+            way_back=cluster.way_back,
+        )
 
     def _count(self, chapter: str, row: Row) -> None:
         """Judge each exercise by the chapter's grade or by a later check, and by its answer."""
-        folder, asked, since = self.page.parent, exercises.list_in_chapter(chapter), 0.0
+        folder, asked = self.page.parent, exercises.list_in_chapter(chapter)
+        graded_at = 0.0
         with suppress(OSError):
-            since = (self.grades / f"{chapter}.json").stat().st_mtime
+            graded_at = (self.grades / f"{chapter}.json").stat().st_mtime
         right, row.has_news = [], False
-        for one in asked:
-            is_right = was_right = bool(
-                row.grade and hand_in_note.list_passed_exercises(row.grade, one)
-            )
-            is_right &= not one.optional or one.kind == "incident"
-            own = self.grades / f"{chapter}-{one.name}.json"
+        for exercise in asked:
+            passed_in_grade = bool(row.grade and _has_passed(exercise, row.grade))
+            # A chapter's checks also pass for a student who has skipped an optional exercise.
+            is_right = passed_in_grade and (not exercise.optional or exercise.kind == "incident")
+            report = self.grades / f"{chapter}-{exercise.name}.json"
             with suppress(OSError, LabError):
-                if own.stat().st_mtime > since:
-                    is_right = bool(
-                        hand_in_note.list_passed_exercises(Report.load(own).chapter(chapter), one)
-                    )
-                    row.has_news |= is_right != was_right and (is_right or not one.optional)
+                if report.stat().st_mtime > graded_at:  # the exercise's own check is newer
+                    is_right = _has_passed(exercise, Report.load(report).chapter(chapter))
+                    if is_right != passed_in_grade and (is_right or not exercise.optional):
+                        row.has_news = True
             if is_right:
-                right.append(one.name)
+                right.append(exercise.name)
         row.missing = missing_answers.make_note(folder, chapter, right)
         saved = missing_answers.find_handed_in_copy(folder, chapter) if right else None
         done = set(right) - set(saved.answers.blank if saved else ())
@@ -137,7 +147,7 @@ class Overview:
     def _next(self, reached: str = "") -> Row | None:
         """Where the chapter of the last check leads, or that of a later reset. None: a choice."""
         names = list(self.rows)
-        last, begin = 0.0, 0
+        last, begin = 0.0, 0  # the time of the newest report, and the index of its chapter
         for number, name in enumerate(names):
             if self._lab == chapters.name_second_lab(name):
                 return self.rows[name]
@@ -174,6 +184,11 @@ class Overview:
         self._shown = text
 
 
+def _has_passed(exercise: exercises.Exercise, graded: Chapter) -> bool:
+    """Tell whether all checks of an exercise have passed in these verdicts."""
+    return bool(hand_in_note.list_passed_exercises(graded, exercise))
+
+
 def _load_jupyter_server_extension(server: Any) -> None:
     """Jupyter's server calls this once, when it starts."""
 
@@ -182,7 +197,7 @@ def _load_jupyter_server_extension(server: Any) -> None:
             Overview(get_current_lab().settings, Path(server.root_dir)),
             threading.Event(),
         )
-        while not never.wait(2):
+        while not never.wait(REFRESH_INTERVAL):
             with suppress(OSError, ValueError, HalabError):  # the student may delete the page
                 overview.refresh()
 

@@ -307,6 +307,7 @@ def arrange(path: Path, base: str) -> None:
     except OSError, ValueError, RecursionError:
         text = (TEMPLATES / "workspace.json").read_text()
     picture = json.dumps(f"{urlsplit(base).path}/cluster/")
+    # The old address may have a host, or another hub's prefix.
     write_text(path, re.sub(r'"(https?:)?(/[^"]*)?/cluster/"', lambda _: picture, text))
 
 

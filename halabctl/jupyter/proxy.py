@@ -33,10 +33,14 @@ from halabctl.root_side import container
 from halabctl.root_side.broker.listener import read_peer_credentials
 from halabctl.root_side.isolation import cgroups
 
-#: In the folder of sockets: where Jupyter listens, and the file with the address of its page.
-SOCKET, PAGE = "jupyter.sock", "page"
-#: In the student's folder: the files of the server and of the kernels. In there: the server's log.
-OWN, LOG = ".jupyter", "server.log"
+#: In the folder of sockets: where Jupyter listens.
+SOCKET = "jupyter.sock"
+#: In the folder of sockets: the file with the address of JupyterLab's page.
+PAGE = "page"
+#: In the student's folder: the folder with the files of the server and of the kernels.
+OWN = ".jupyter"
+#: In that folder: the server's log.
+LOG = "server.log"
 #: The port that is used when it is free and the user names no other.
 PORT = 8888
 LOCALHOST = "127.0.0.1"
@@ -175,9 +179,9 @@ class _Server:
         self.lab = lab
         #: What the server's process calls before it starts.
         self.before: Callable[[], None] | None = None
-        #: Does the browser get an explanation when Jupyter does not answer?
+        #: Whether the browser gets an explanation when Jupyter does not answer.
         self.explains = False
-        #: Has another command taken the port from that explanation?
+        #: Whether another command has taken over the port from that explanation.
         self.replaced = False
 
     async def serve(

@@ -38,7 +38,9 @@ DISK = 2048
 MEMORY = 2048
 #: The least memory with which containers start, in MiB: for the lab host and a kernel, and for each
 #: node. A lab of three nodes uses about 900 while it is graded (docs/speed.md).
-LEAST, PER_CONTAINER = 512, 128
+LEAST = 512
+PER_CONTAINER = 128
+MIB = 2**20
 
 
 @dataclass(frozen=True)
@@ -224,7 +226,7 @@ def _memory_of_machines(settings: Settings) -> list[Finding]:
     if _emulated(settings):
         each += TRANSLATION_CACHE_MIB
     need = settings.nodes * each
-    free = psutil.virtual_memory().available >> 20
+    free = psutil.virtual_memory().available // MIB
     what = f"{need} MiB of memory for {settings.nodes} machines"
     fix = "set fewer nodes, a smaller HALAB_MEMORY, or engine = lxc"
     return [Finding(what, free >= need, f"{free} MiB", fix)]
@@ -250,7 +252,7 @@ def _disk(settings: Settings) -> Iterator[Finding]:
         return
     for setting, folder in (("cache", settings.cache), ("state", settings.state)):
         existing = next(path for path in (folder, *folder.parents) if path.exists())
-        free = shutil.disk_usage(existing).free >> 20
+        free = shutil.disk_usage(existing).free // MIB
         yield Finding(
             f"{DISK} MiB free for {folder}",
             free >= DISK,
@@ -263,7 +265,8 @@ def _memory(settings: Settings, wanted: int = MEMORY) -> Iterator[Finding]:
     """Whether `wanted` MiB are free, or more if so many nodes cannot start with that."""
     if not settings.capabilities.makes_nodes:
         return
-    need, free = max(wanted, LEAST + settings.nodes * PER_CONTAINER), read_free_memory() >> 20
+    need = max(wanted, LEAST + settings.nodes * PER_CONTAINER)
+    free = read_free_memory() // MIB
     fix = "close other programs, or stop another lab; in a container or in WSL, give it more memory"
     yield Finding(f"{need} MiB of memory", free >= need, f"{free} MiB", fix)
 

@@ -27,21 +27,26 @@ from halabctl.jupyter.kernel.papermill_paths import temporary_mount
 #: The numbers that end the names of the kernel's sockets.
 CHANNELS = {"shell_port": 1, "iopub_port": 2, "stdin_port": 3, "control_port": 4, "hb_port": 5}
 #: Our first answer: the kernel runs in the client's folder, or in another one.
-READY, ELSEWHERE = b"!", b"?"
+READY = b"!"
+ELSEWHERE = b"?"
 
 
 def main(link: socket.socket, folder: Path) -> None:
-    asked = json.loads(link.makefile("rb", buffering=0).readline() or sys.exit())
+    line = link.makefile("rb", buffering=0).readline()
+    if not line:  # the client has gone already
+        sys.exit()
+    asked = json.loads(line)
     connection = asked["connection"] | CHANNELS | {"transport": "ipc", "ip": f"{folder}/k"}
     (folder / "kernel.json").write_text(json.dumps(connection))
     # An installed halab writes its verdicts below the working directory.
-    usable = IN_CHECKOUT or any(os.access(asked["cwd"] + end, os.W_OK) for end in ("", "/runs"))
+    is_writable = any(os.access(asked["cwd"] + end, os.W_OK) for end in ("", "/runs"))
+    usable = (IN_CHECKOUT or is_writable) and os.path.isdir(asked["cwd"])
     os.environ.pop(clusters.COMMAND_VARIABLE, None)
-    usable = usable and os.path.isdir(asked["cwd"])
     env = os.environ | {batch_runs.RELAYED: batch_runs.PARALLEL if asked.get("parallel") else "1"}
     if asked.get("nbgrader"):
         env[batch_runs.NBGRADER] = "1"
-    if hidden := not usable or temporary_mount(Path(asked["cwd"])):
+    hidden = not usable or temporary_mount(Path(asked["cwd"]))
+    if hidden:
         env[hidden_folder.FOLDER_VARIABLE] = asked["cwd"]
         asked["more"].append(f"--ext={hidden_folder.__name__}")
     kernel = psutil.Popen(

@@ -72,7 +72,9 @@ def choose_lab(command: Sequence[str], prefix: str = "", *, running: bool = Fals
     asked = {}
     for name, value in _parameters(given).items():
         if name in SETTINGS and str(value) != "None":
-            asked[SETTINGS[name]] = os.environ[PREFIX + SETTINGS[name].upper()] = str(value)
+            setting = SETTINGS[name]
+            asked[setting] = str(value)
+            os.environ[PREFIX + setting.upper()] = str(value)
     host = Host(load())
     if not (record := host.readable_record):
         return
@@ -82,5 +84,7 @@ def choose_lab(command: Sequence[str], prefix: str = "", *, running: bool = Fals
             again = shlex.join([*command, "-r", "lab_name", f"{key}-{asked[key]}"])
             problem = f"lab {name} has {key}={has}, but you ask for {key}={asked[key]}"
             raise UsageError(problem, fix=f"use a second lab: {prefix}{again}")
-        if has != str(getattr(host.settings, key)):  # None means: as that lab is
+        if has != str(
+            getattr(host.settings, key)
+        ):  # a parameter that is None takes the lab's value
             os.environ.setdefault(PREFIX + key.upper(), has)

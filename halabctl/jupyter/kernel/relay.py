@@ -102,7 +102,11 @@ def _sudo() -> list[str] | None:
 def _start(stack: ExitStack, request: bytes) -> socket.socket:
     """Start the kernel, and its lab if need be. Returns its stdin. Raises HalabError."""
     settings, log = load(), stack.enter_context(TemporaryFile())  # noqa: SIM115
-    given = [f"{k}={shlex.quote(v)} " for k, v in os.environ.items() if k.startswith(PREFIX)]
+    given = [
+        f"{name}={shlex.quote(value)} "
+        for name, value in os.environ.items()
+        if name.startswith(PREFIX)
+    ]
     first = (
         f"so first run `{''.join(given)}{network_guard.find_halab_command()} kernel` in a terminal"
     )
@@ -178,6 +182,7 @@ def _user_behind(link: socket.socket) -> int | None:
     ends = []
     for address, port in (link.getpeername(), link.getsockname()):
         ends.append(f"{int.from_bytes(socket.inet_aton(address), sys.byteorder):08X}:{port:04X}")
+    # In the table for IPv6, an IPv4 address has the prefix ::ffff:.
     for table, prefix in (("tcp", ""), ("tcp6", "0000000000000000FFFF0000")):
         with suppress(FileNotFoundError):  # a kernel without IPv6
             for line in Path("/proc/net", table).read_text().splitlines():

@@ -73,6 +73,7 @@ class PictureHandler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         """Answer one request (BaseHTTPRequestHandler)."""
+        # The path at the virtual IP may have only printable ASCII, so it cannot add a header.
         below = re.fullmatch(r"/page(/[!-~]*)?", self.path)
         paths = self.server.poller.lab.settings.paths
         if below:
@@ -100,7 +101,8 @@ class PictureHandler(BaseHTTPRequestHandler):
         self._send(PLAIN, text.encode(), OWN, status)
 
     def _power(self) -> tuple[int, str]:
-        lab, asked = self.server.poller.lab, re.fullmatch(r"/power/([\w-]+)/(on|off)", self.path)
+        lab = self.server.poller.lab
+        asked = re.fullmatch(r"/power/(?P<node>[\w-]+)/(?P<state>on|off)", self.path)
         if not secrets.compare_digest(self.headers.get("X-Halab-Key", "").encode(), _KEY.encode()):
             return 403, "Only the live picture's own buttons can do this."
         if not asked:
@@ -108,8 +110,11 @@ class PictureHandler(BaseHTTPRequestHandler):
         if is_busy(lab.settings.paths):
             return 409, "A check or a reset is running. Try again when it has ended."
         try:
-            node = lab.node(asked[1])
-            node.start() if asked[2] == "on" else node.power_off()
+            node = lab.node(asked["node"])
+            if asked["state"] == "on":
+                node.start()
+            else:
+                node.power_off()
         except HalabError as error:
             return 409, error.one_line
         return 200, ""

@@ -50,6 +50,7 @@ class NodeView:
     configured: tuple[str, ...] = ()
 
 
+#: The view of a node that has not been polled yet.
 NEVER = NodeView(at=float("-inf"))
 
 

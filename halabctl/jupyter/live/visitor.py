@@ -11,6 +11,8 @@ from halabctl.checker.busy import is_busy
 
 #: Seconds that the strip shows.
 SPAN = 60
+#: Seconds that an answer stands for unless a newer one follows, which may be late.
+SAMPLE_LIFETIME = 3
 
 
 class Visitor:
@@ -36,8 +38,8 @@ class Visitor:
         found: list[str | None] = [None] * SPAN
         for at, node in list(self.samples):
             second = SPAN - 1 - int(now - at)
-            for k in range(max(second, 0), min(second + 3, SPAN)):  # the next answer may be late
-                found[k] = node
+            for slot in range(max(second, 0), min(second + SAMPLE_LIFETIME, SPAN)):
+                found[slot] = node
         return found
 
     def run(self) -> None:
@@ -46,7 +48,8 @@ class Visitor:
         while True:
             begun = time.monotonic()
             if begun < self._wanted_until and self._may_ask():
-                self.samples.append((begun, fetch(f"http://{self.lab.virtual_ip}/", 1)[0] or ""))
+                node = fetch(f"http://{self.lab.virtual_ip}/", 1)[0]
+                self.samples.append((begun, node or ""))
             never.wait(max(begun + 1 - time.monotonic(), 0))
 
     def _may_ask(self) -> bool:
