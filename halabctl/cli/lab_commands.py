@@ -125,7 +125,7 @@ def status(as_json: bool) -> int:
 
 
 def _read_disk_status(lab: Lab, *, running: bool) -> dict[str, object]:
-    """Is the lab stopped, with how many bytes, and which clusters has it replaced?"""
+    """Return the part of the status from the lab's folder: its size and its kept clusters."""
     host, paths = lab.host, lab.settings.paths
     stopped = not (
         running or host.process or host.nodes_outlive_it
@@ -370,7 +370,7 @@ def prepare_kernel(install: bool) -> int:
             relay.serve(host)
             click.echo(
                 "halab now starts your kernels through root, without a password; this ends when "
-                f"no kernel has run for {relay.IDLE // 60} minutes, or with `halab stop`"
+                f"no kernel has run for {relay.IDLE_TIMEOUT // 60} minutes, or with `halab stop`"
             )
     click.echo(f"lab {host.settings.name} is ready; run your command now, or restart your kernel")
     return 0

@@ -466,7 +466,7 @@ def make_printer() -> Callable[[str], None]:
 
 def is_jupyterlab_open(lab: Lab) -> bool:
     """Tell whether somebody has JupyterLab open in this lab."""
-    return any(map(proxy.answers, lab.settings.paths.desk.glob(f"*/{proxy.SOCKET}")))
+    return any(map(proxy.is_listening, lab.settings.paths.desk.glob(f"*/{proxy.SOCKET}")))
 
 
 @contextmanager

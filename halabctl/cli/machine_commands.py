@@ -53,7 +53,7 @@ def setup() -> int:
     Example: HALAB_ENGINE=vm halab setup
     """
     kernel.migrate()  # this command ends every update
-    names = _list_packages(*programs.groups(load()))
+    names = _list_packages(*programs.list_groups(load()))
     code = subprocess.run(["sh", str(INSTALL_SCRIPT), *names], check=False).returncode
     if code == 0:
         screen.print("setup: every Debian package that a lab needs is installed")
@@ -62,7 +62,7 @@ def setup() -> int:
 
 def _list_packages(*groups: str) -> list[str]:
     """Return the Debian packages that these groups in `programs.txt` need."""
-    return [package.name for package in programs.packages() if package.needed_by in groups]
+    return [package.name for package in programs.read_packages() if package.needed_by in groups]
 
 
 @click.command()
@@ -210,7 +210,7 @@ def _export(image_to_export: Image, target: Path) -> None:
         downloads = Path(folder) / archive.MACHINE if IN_CHECKOUT else None
         if downloads:
             screen.print("downloading what `make setup` installs")
-            names = _list_packages("setup", *programs.groups(image_to_export.settings))
+            names = _list_packages("setup", *programs.list_groups(image_to_export.settings))
             result = subprocess.run(
                 ["sh", str(DOWNLOAD_SCRIPT), str(downloads), *names], check=False
             )
@@ -239,18 +239,18 @@ def uninstall(agreed: bool) -> int:
         )
     become_root()
     settings = load()
-    labs = uninstalling.labs(settings)
-    files = uninstalling.files(settings)
+    labs = uninstalling.find_labs(settings)
+    files = uninstalling.find_cache_files(settings)
     if not labs and not files:
         screen.print(f"nothing to remove in {settings.state} and {settings.cache}")
         return 0
     for host in labs:
         state = "running lab" if host.process else "lab"
         screen.print(
-            f"  {uninstalling.size(host.folder):>9}  {host.folder} ({state})", markup=False
+            f"  {uninstalling.measure_size(host.folder):>9}  {host.folder} ({state})", markup=False
         )
     for path in files:
-        screen.print(f"  {uninstalling.size(path):>9}  {path}", markup=False)
+        screen.print(f"  {uninstalling.measure_size(path):>9}  {path}", markup=False)
     try:
         agreed = agreed or click.confirm("End these labs and remove all of this?")
     except click.Abort:

@@ -45,7 +45,7 @@ def replay(hand_in: bytes, folder: Path, packed: list[str]) -> None:
     try:
         shown = {
             row.facts.name: row.grade
-            for row in Overview(get_current_lab().settings, folder).count()
+            for row in Overview(get_current_lab().settings, folder).update_rows()
         }
         with (
             progress_events.listening(lambda step: click.echo(f"{step.text} …")),

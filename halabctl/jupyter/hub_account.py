@@ -21,7 +21,7 @@ HOME_TOKEN, LAB_TOKEN = ".halab-account", "account"
 _READ_OR_WRITE = 'test -s "$0" || (umask 077; echo "$1" > "$0") && head --bytes 100 "$0"'
 
 
-def as_user(user: pwd.struct_passwd) -> list[str]:
+def make_user_prefix(user: pwd.struct_passwd) -> list[str]:
     """Return the beginning of a command that runs as this user (setpriv(1))."""
     return [
         *("setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--init-groups"),
@@ -32,7 +32,14 @@ def as_user(user: pwd.struct_passwd) -> list[str]:
 def read_token(user: pwd.struct_passwd) -> str:
     """Return the account's token, which its first server writes. Root opens no file in a home."""
     path = Path(user.pw_dir, HOME_TOKEN)
-    command = [*as_user(user), "sh", "-c", _READ_OR_WRITE, str(path), secrets.token_hex(16)]
+    command = [
+        *make_user_prefix(user),
+        "sh",
+        "-c",
+        _READ_OR_WRITE,
+        str(path),
+        secrets.token_hex(16),
+    ]
     return subprocess.check_output(command, text=True, errors="replace").strip()
 
 

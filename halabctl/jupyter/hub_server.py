@@ -38,10 +38,12 @@ CONFIG = "/etc/halab.toml"
 def main() -> int:
     """Serve until the hub ends this program. Returns the exit status."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    hub = {name: value for name, value in os.environ.items() if name.startswith("JUPYTERHUB_")}
-    user = pwd.getpwnam(hub["JUPYTERHUB_USER"])
-    url = hub.get("JUPYTERHUB_PUBLIC_URL") or hub["JUPYTERHUB_SERVICE_PREFIX"]
-    for name in hub:  # the user's key for the hub is not for notebooks
+    hub_variables = {
+        name: value for name, value in os.environ.items() if name.startswith("JUPYTERHUB_")
+    }
+    user = pwd.getpwnam(hub_variables["JUPYTERHUB_USER"])
+    url = hub_variables.get("JUPYTERHUB_PUBLIC_URL") or hub_variables["JUPYTERHUB_SERVICE_PREFIX"]
+    for name in hub_variables:  # the user's key for the hub is not for notebooks
         del os.environ[name]
     # As if the user had called halab with sudo(8).
     os.environ |= {"SUDO_USER": user.pw_name, "SUDO_UID": str(user.pw_uid)}
@@ -50,30 +52,36 @@ def main() -> int:
 
     with (
         lock_or_refuse(Path(f"/run/{os.environ['HALAB_NAME']}.lock"), "a server"),
-        _port(hub) as port,
+        _reserve_port(hub_variables) as port,
     ):
         for shared in WRITABLE if IN_CHECKOUT else ():
             shared.mkdir(exist_ok=True)  # while it is root's, each lab gets its own
         try:
-            return _serve(user, hub, url, port)
+            return _serve(user, hub_variables, url, port)
         finally:
             # The hub repeats its signal if the end takes long.
             for number in (signal.SIGINT, signal.SIGTERM):
                 signal.signal(number, signal.SIG_IGN)
-            end = "stop" if get_current_lab().settings.capabilities.private_host else "down"
+            ending_command = (
+                "stop" if get_current_lab().settings.capabilities.private_host else "down"
+            )
             subprocess.run(
-                build_python_command("halab", end), stdin=subprocess.DEVNULL, check=False
+                build_python_command("halab", ending_command), stdin=subprocess.DEVNULL, check=False
             )
 
 
-def _serve(user: pwd.struct_passwd, hub: dict[str, str], url: str, port: socket.socket) -> int:
+def _serve(
+    user: pwd.struct_passwd, hub_variables: dict[str, str], url: str, port: socket.socket
+) -> int:
     """Start the lab and JupyterLab, and the proxy when JupyterLab answers."""
     folder, host = Path(user.pw_dir, FOLDER), get_current_lab().host
     token = hub_account.read_token(user)
     if host.folder.exists() and not hub_account.is_lab_of_account(host, user, token, folder):
         name = hub_account.set_lab_aside(host)
         print(f"halab: the lab of an earlier account with this user id is now {name}", flush=True)
-    subprocess.run([*hub_account.as_user(user), "mkdir", "--parents", str(folder)], check=True)
+    subprocess.run(
+        [*hub_account.make_user_prefix(user), "mkdir", "--parents", str(folder)], check=True
+    )
     up = build_python_command("halab", "up", "--empty", "--work", str(folder))
     if code := subprocess.run(up, check=False).returncode:
         return code
@@ -87,31 +95,35 @@ def _serve(user: pwd.struct_passwd, hub: dict[str, str], url: str, port: socket.
 
         def ready() -> None:
             port.close()  # now the proxy takes it
-            stack.enter_context(_proxy(user, hub, path))
+            stack.enter_context(_run_proxy(user, hub_variables, path))
 
-        desk = settings.paths.desk
-        return open_jupyterlab(folder, "student", None, desk, print, hub=Hub(path, url, ready))
+        sockets_folder = settings.paths.desk
+        return open_jupyterlab(
+            folder, "student", None, sockets_folder, print, hub=Hub(path, url, ready)
+        )
 
 
-def _port(hub: dict[str, str]) -> socket.socket:
+def _reserve_port(hub_variables: dict[str, str]) -> socket.socket:
     """Reserve the port that the hub will ask: other users of the machine could listen there."""
-    address = urlsplit(hub["JUPYTERHUB_SERVICE_URL"])
+    address = urlsplit(hub_variables["JUPYTERHUB_SERVICE_URL"])
     reserved = socket.socket()
     reserved.bind((address.hostname, address.port))
     return reserved
 
 
 @contextmanager
-def _proxy(user: pwd.struct_passwd, hub: dict[str, str], path: Path) -> Iterator[None]:
+def _run_proxy(
+    user: pwd.struct_passwd, hub_variables: dict[str, str], path: Path
+) -> Iterator[None]:
     """Relay the hub's requests to a socket while the block runs.
 
     If the proxy ends, this program ends too.
     """
     command = [
-        *hub_account.as_user(user),
+        *hub_account.make_user_prefix(user),
         *build_python_command("halabctl.jupyter.hub_proxy", str(path)),
     ]
-    env = {**os.environ, **hub, "HOME": user.pw_dir}
+    env = {**os.environ, **hub_variables, "HOME": user.pw_dir}
     with subprocess.Popen(command, env=env, cwd=user.pw_dir) as process:
 
         def watch() -> None:

@@ -40,7 +40,7 @@ from halabctl.code_folders import TEMPLATES
 from halabctl.editions import submission, work_copies
 from halabctl.file_trees import make_folder
 from halabctl.jupyter.first_page import WELCOME, Overview
-from halabctl.jupyter.proxy import LOG, OWN, PAGE, SOCKET
+from halabctl.jupyter.proxy import ADDRESS_FILE, LOG, SERVER_FOLDER, SOCKET
 from halabctl.migrations import pages
 
 #: Where JupyterLab keeps which tabs are open (jupyterlab_server chooses the name of the file).
@@ -52,58 +52,60 @@ def main() -> NoReturn:
     folder, sockets = Path(sys.argv[1]), Path(sys.argv[2])
     base, edition = sys.argv[3].rstrip("/"), sys.argv[4]
     settings = get_current_lab().settings
-    own = own_folder(folder)
+    server_folder = make_server_folder(folder)
     token = secrets.token_hex(24)
     page = f"{base}/lab?token={token}"
-    _only_one(own / "lock", page)
+    _lock_folder(server_folder / "lock", page)
     prefix = urlsplit(base).path
     if prefix and IN_CHECKOUT and RUNS.is_mount():
-        _keep_grades(folder, settings.name)
-    lay_out(settings, folder, base, edition)
-    configure(settings, own, prefix)
-    arrange(own / WORKSPACE, base)
-    (sockets / PAGE).write_text(page)
+        _link_grades_to_folder(folder, settings.name)
+    fill_student_folder(settings, folder, base, edition)
+    configure(settings, server_folder, prefix)
+    write_workspace(server_folder / WORKSPACE, base)
+    (sockets / ADDRESS_FILE).write_text(page)
     os.chdir(folder)
-    log = os.open(own / LOG, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+    log = os.open(server_folder / LOG, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     os.dup2(log, 1)
     os.dup2(log, 2)
     command = build_python_command("jupyterlab", f"--ServerApp.sock={sockets / SOCKET}")
-    os.execve(sys.executable, command, _environment(own, sockets, token))
+    os.execve(sys.executable, command, _make_environment(server_folder, sockets, token))
 
 
-def own_folder(folder: Path) -> Path:
+def make_server_folder(folder: Path) -> Path:
     """Make and return the folder of the server's files, in the student's folder.
 
     Raises UsageError when other users may change what lies in either: configuration, modules and
     notebooks in there are code that Jupyter runs.
     """
     refuse_untrusted(folder, "notebooks")
-    own = folder / OWN
+    server_folder = folder / SERVER_FOLDER
     make_folder(folder)
-    own.mkdir(mode=0o700, exist_ok=True)  # a default ACL may open the files in it to everyone
-    refuse_untrusted(own, "notebooks")
-    return own
+    server_folder.mkdir(
+        mode=0o700, exist_ok=True
+    )  # a default ACL may open the files in it to everyone
+    refuse_untrusted(server_folder, "notebooks")
+    return server_folder
 
 
-def _environment(own: Path, sockets: Path, token: str) -> dict[str, str]:
-    """The server's environment: the caller's, but with our folders for Jupyter and IPython."""
+def _make_environment(server_folder: Path, sockets: Path, token: str) -> dict[str, str]:
+    """Return our environment for the server, with halab's folders for Jupyter and IPython."""
     env = {}
     for name, value in os.environ.items():
         if not name.startswith(("JUPYTER", "IPYTHON")):
             env[name] = value
     return env | {
         "JUPYTER_PREFER_ENV_PATH": "1",
-        "JUPYTER_CONFIG_DIR": str(own),
-        "JUPYTER_DATA_DIR": str(own / "data"),
+        "JUPYTER_CONFIG_DIR": str(server_folder),
+        "JUPYTER_DATA_DIR": str(server_folder / "data"),
         "JUPYTER_RUNTIME_DIR": str(sockets),
-        "IPYTHONDIR": str(own / "ipython"),
+        "IPYTHONDIR": str(server_folder / "ipython"),
         "JUPYTER_TOKEN": token,
         JUPYTERLAB_VARIABLE: "1",
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
     }
 
 
-def _only_one(path: Path, page: str) -> None:
+def _lock_folder(path: Path, page: str) -> None:
     """Hold the lock of the student's folder, which has the page's address, until Jupyter ends.
 
     Raises UsageError with that address when another JupyterLab holds the lock.
@@ -122,7 +124,7 @@ def _only_one(path: Path, page: str) -> None:
     os.set_inheritable(file, True)
 
 
-def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
+def fill_student_folder(settings: Settings, folder: Path, base: str, edition: str) -> None:
     """Put copies of the chapters, and the pages beside them, into the student's folder.
 
     A chapter that is there already gets our corrections, and keeps the student's work
@@ -145,8 +147,12 @@ def lay_out(settings: Settings, folder: Path, base: str, edition: str) -> None:
     helper = folder / submission.HELPER
     if not helper.exists() or not helper.stat().st_size:
         write_text(helper, submission.make_helper_notebook())
-    about = {"base": urlsplit(base).path, "edition": edition, "example": list(overview.rows)[2]}
-    text = render("welcome.md.j2", overview=overview.text(), notes=notes, **about)
+    page_values = {
+        "base": urlsplit(base).path,
+        "edition": edition,
+        "example": list(overview.rows)[2],
+    }
+    text = render("welcome.md.j2", overview=overview.text(), notes=notes, **page_values)
     tell(_provide_page(folder / WELCOME, text))
 
 
@@ -159,24 +165,29 @@ def _provide_page(path: Path, text: str) -> str:
     return f"`{path.name}` was updated. Your old copy is `{kept.name}`." if kept else ""
 
 
-def _keep_grades(folder: Path, lab: str) -> None:
+def _link_grades_to_folder(folder: Path, lab: str) -> None:
     """Let grades go to the student's folder: in a hub's checkout, `runs/` ends with the lab."""
-    link, kept = RUNS / "checks" / lab, folder / RUNS.name / "checks" / lab
-    kept.mkdir(parents=True, exist_ok=True)
+    link, target = RUNS / "checks" / lab, folder / RUNS.name / "checks" / lab
+    target.mkdir(parents=True, exist_ok=True)
     link.parent.mkdir(parents=True, exist_ok=True)
     if not os.path.lexists(link):
-        link.symlink_to(kept)
+        link.symlink_to(target)
 
 
-def configure(settings: Settings, own: Path, prefix: str = "") -> None:
+def configure(settings: Settings, server_folder: Path, prefix: str = "") -> None:
     """Write the configuration of the server, of JupyterLab and of the kernels.
 
     With a `prefix`, the paths of all pages begin with it, and JupyterHub admits the user.
     """
-    server = _server_config(settings, own.parent)
+    server = _make_server_config(settings, server_folder.parent)
     # Two extensions have a message for a server that does not answer, and only one can be on.
-    not_ours = "halab:connection-lost" if prefix else "@jupyterlab/hub-extension:connectionlost"
-    disabled = {"@jupyter/nbgrader": True, not_ours: True}  # nbgrader's tools are for teachers
+    unwanted_extension = (
+        "halab:connection-lost" if prefix else "@jupyterlab/hub-extension:connectionlost"
+    )
+    disabled = {
+        "@jupyter/nbgrader": True,
+        unwanted_extension: True,
+    }  # nbgrader's tools are for teachers
     if prefix:
         server["ServerApp"] |= {"base_url": f"{prefix}/", "allow_remote_access": True}
         server["IdentityProvider"]["token"] = ""
@@ -188,11 +199,13 @@ def configure(settings: Settings, own: Path, prefix: str = "") -> None:
         f"{EXTENSION}/package.json": EXTENSION_PACKAGE,
     }
     for name, content in files.items():
-        path = own / name
+        path = server_folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(json.dumps(content, indent=1))
-    shutil.copy(TEMPLATES / "cells.js", own / EXTENSION)
-    (own / "bashrc").write_text(render("bashrc.j2", variables=shell_profile.render(settings)))
+    shutil.copy(TEMPLATES / "cells.js", server_folder / EXTENSION)
+    (server_folder / "bashrc").write_text(
+        render("bashrc.j2", variables=shell_profile.render(settings))
+    )
 
 
 LAB_SETTINGS = {
@@ -209,7 +222,7 @@ LAB_SETTINGS = {
     "@jupyterlab/docmanager-extension:plugin": {"defaultViewers": {"markdown": "Markdown Preview"}},
 }
 #: The server's side of nbgrader's tools, which are for teachers, and slow to load.
-NBGRADER = [
+NBGRADER_EXTENSIONS = [
     f"nbgrader.server_extensions.{name}"
     for name in ("formgrader", "validate_assignment", "assignment_list", "course_list")
 ]
@@ -232,15 +245,18 @@ KERNEL_CONFIG = {
 }
 
 
-def _server_config(settings: Settings, folder: Path) -> dict:
-    """The configuration of Jupyter's server for the student's folder."""
-    bashrc = str(folder / OWN / "bashrc")
+def _make_server_config(settings: Settings, folder: Path) -> dict:
+    """Return the configuration of Jupyter's server for the student's folder."""
+    bashrc = str(folder / SERVER_FOLDER / "bashrc")
     return {
         "IdentityProvider": {"cookie_name": f"halab-{settings.name}"},
         "ServerApp": {
             "allow_root": True,
             "answer_yes": True,
-            "jpserver_extensions": {Overview.__module__: True, **dict.fromkeys(NBGRADER, False)},
+            "jpserver_extensions": {
+                Overview.__module__: True,
+                **dict.fromkeys(NBGRADER_EXTENSIONS, False),
+            },
             "open_browser": False,
             "root_dir": str(folder),
             "sock_mode": "0600",
@@ -255,13 +271,13 @@ def _server_config(settings: Settings, folder: Path) -> dict:
             # The browser reaches no address of the lab; `halabctl.jupyter.live.live_picture` shows
             # what it may see.
             "host_allowlist": [],
-            "servers": {"cluster": _live_picture(), "page": _virtual_ip()},
+            "servers": {"cluster": _configure_live_picture(), "page": _configure_virtual_ip_tile()},
         },
     }
 
 
-def _live_picture() -> dict:
-    """jupyter-server-proxy's configuration of the live picture.
+def _configure_live_picture() -> dict:
+    """Return jupyter-server-proxy's settings for the live picture, which ends with the server.
 
     It ends with the server (setpriv(1)).
     """
@@ -273,12 +289,12 @@ def _live_picture() -> dict:
         "unix_socket": True,
         "timeout": seconds(30),
         "new_browser_tab": False,
-        "launcher_entry": _tile("Live cluster"),
+        "launcher_entry": _make_tile("Live cluster"),
     }
 
 
-def _virtual_ip() -> dict:
-    """A tile that opens the page at the virtual IP in a tab; the live picture serves it.
+def _configure_virtual_ip_tile() -> dict:
+    """Return the settings of a tile that opens the page at the virtual IP in a browser's tab.
 
     In a panel, the browser would send no cookies when a link in that page is followed, so Jupyter
     would answer with its login page.
@@ -286,15 +302,15 @@ def _virtual_ip() -> dict:
     return {
         "unix_socket": "/nonexistent",
         "new_browser_tab": True,
-        "launcher_entry": {**_tile("The virtual IP"), "path_info": "cluster/page/"},
+        "launcher_entry": {**_make_tile("The virtual IP"), "path_info": "cluster/page/"},
     }
 
 
-def _tile(title: str) -> dict[str, str]:
+def _make_tile(title: str) -> dict[str, str]:
     return {"title": title, "icon_path": str(TEMPLATES / "live.svg")}
 
 
-def arrange(path: Path, base: str) -> None:
+def write_workspace(path: Path, base: str) -> None:
     """Write JupyterLab's arrangement of tabs: the first page beside the live picture.
 
     If the student has an arrangement already, only the address of the live picture is replaced. A

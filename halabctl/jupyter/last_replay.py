@@ -13,7 +13,7 @@ FILE = ".last-replay.json"
 
 
 def read(folder: Path) -> dict[str, float]:
-    """Chapter -> its points. Empty if the file is missing or damaged."""
+    """Return chapter -> its points in the last replay; empty if the file is missing or damaged."""
     with suppress(LabError):
         return read_record(folder / FILE, dict[str, float], fix="") or {}
     return {}

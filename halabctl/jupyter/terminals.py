@@ -9,8 +9,8 @@ from typing import Any
 from jupyter_server_terminals.terminalmanager import TerminalManager
 
 #: `cells.js` makes these names. Jupyter allows no hyphen in them, and a host name has no `_`.
-NAME = re.compile(r"(ssh|console)_([A-Za-z0-9]\w*)")
-LOG_IN = """trap : INT
+NODE_TERMINAL_NAME = re.compile(r"(ssh|console)_([A-Za-z0-9]\w*)")
+LOGIN_LOOP = """trap : INT
 while :; do
     halab "$1" "$2"
     printf '\\nThe connection to %s has ended. Press Enter to connect again.\\n' "$2"
@@ -23,7 +23,7 @@ class Terminals(TerminalManager):
 
     def new_terminal(self, **options: Any) -> Any:
         """Start a terminal's program (terminado's TermManagerBase)."""
-        if found := NAME.fullmatch(options.get("name") or ""):
-            way, node = found[1], found[2].replace("_", "-")
-            options["shell_command"] = ["/bin/bash", "-c", LOG_IN, "halab", way, node]
+        if match := NODE_TERMINAL_NAME.fullmatch(options.get("name") or ""):
+            command, node = match[1], match[2].replace("_", "-")
+            options["shell_command"] = ["/bin/bash", "-c", LOGIN_LOOP, "halab", command, node]
         return super().new_terminal(**options)

@@ -31,15 +31,15 @@ NEEDED_BY = {
 }
 #: Memory that QEMU takes for one machine, besides the machine's own memory and the code that it
 #: translates, in MiB: devices and the screen (measured).
-OVERHEAD = 128
+QEMU_OVERHEAD_MIB = 128
 #: Disk for the image and for what the nodes write, in MiB.
-DISK = 2048
+DISK_MIB = 2048
 #: Memory for three containers and the notebooks, in MiB.
-MEMORY = 2048
+RECOMMENDED_MEMORY_MIB = 2048
 #: The least memory with which containers start, in MiB: for the lab host and a kernel, and for each
 #: node. A lab of three nodes uses about 900 while it is graded (docs/speed.md).
-LEAST = 512
-PER_CONTAINER = 128
+BASE_MEMORY_MIB = 512
+CONTAINER_MEMORY_MIB = 128
 MIB = 2**20
 
 
@@ -53,25 +53,25 @@ class Finding:
     fix: str = ""
 
     def json(self) -> dict:
-        """The finding for `halab doctor --json`."""
+        """Return the finding for `halab doctor --json`."""
         return asdict(self)
 
 
 def examine(settings: Settings) -> list[Finding]:
-    """All findings for a lab with these settings, in the order in which it needs the things."""
-    findings = _basics(settings, ask_sudo=True)
-    findings += _faults(settings)
+    """Return all findings for a lab with these settings, in the order in which it needs them."""
+    findings = _check_basics(settings, ask_sudo=True)
+    findings += _check_network_faults(settings)
     if not Host(settings).process:  # A lab that runs has its memory already.
-        findings += _memory_of_machines(settings)
-        findings += _memory(settings)
-    findings += _disk(settings)
-    findings += _image(settings)
+        findings += _check_memory_for_machines(settings)
+        findings += _check_memory(settings)
+    findings += _check_disk_space(settings)
+    findings += _check_image(settings)
     return findings
 
 
 def require(settings: Settings) -> None:
     """Raise MachineLacks if something is missing that no lab can do without; name all of it."""
-    _demand(_basics(settings))
+    _require_all(_check_basics(settings))
 
 
 def require_for_image(settings: Settings) -> None:
@@ -79,7 +79,7 @@ def require_for_image(settings: Settings) -> None:
 
     An image can also be built where no lab can run, as in `docker build`.
     """
-    _demand([*_privilege(), *_programs(settings)])
+    _require_all([*_check_root_access(), *_check_programs(settings)])
 
 
 def require_memory(settings: Settings) -> None:
@@ -87,19 +87,20 @@ def require_memory(settings: Settings) -> None:
 
     Only for a lab that does not run: one that runs has its memory already.
     """
-    _demand(_memory_of_machines(settings))
+    _require_all(_check_memory_for_machines(settings))
     if settings.capabilities.shares_kernel:
-        _demand(list(_memory(settings, LEAST)))
+        _require_all(list(_check_memory(settings, BASE_MEMORY_MIB)))
 
 
-def _basics(settings: Settings, *, ask_sudo: bool = False) -> list[Finding]:
-    """What no lab can do without: privilege, programs, the kernel's features."""
-    findings = [*_privilege(ask_sudo=ask_sudo), *_programs(settings)]
-    findings += _kernel(settings)
+def _check_basics(settings: Settings, *, ask_sudo: bool = False) -> list[Finding]:
+    """Check what no lab can do without: root access, programs, and the kernel's features."""
+    findings = [*_check_root_access(ask_sudo=ask_sudo), *_check_programs(settings)]
+    findings += _check_kernel(settings)
     return findings
 
 
-def _demand(findings: list[Finding]) -> None:
+def _require_all(findings: list[Finding]) -> None:
+    """Raise MachineLacks with each of these findings that is not ok."""
     missing = [finding for finding in findings if not finding.ok]
     if missing:
         lacks = "; ".join(f"{finding.what} (seen: {finding.seen})" for finding in missing)
@@ -107,23 +108,23 @@ def _demand(findings: list[Finding]) -> None:
         raise MachineLacks(f"this machine lacks {lacks}", fix="\n  fix: ".join(fixes))
 
 
-def _privilege(*, ask_sudo: bool = False) -> Iterator[Finding]:
+def _check_root_access(*, ask_sudo: bool = False) -> Iterator[Finding]:
     ok, seen, fix = False, "neither", "run halab as root, or install sudo"
     if os.geteuid() == 0:
         ok, seen = True, "root"
     elif shutil.which("sudo"):
-        ok, seen = sudo.ask() if ask_sudo else (True, "sudo is installed")
+        ok, seen = sudo.probe() if ask_sudo else (True, "sudo is installed")
         fix = "run halab as root, or with sudo; `make lab GUEST=1` needs neither"
     yield Finding("root or sudo", ok, seen, fix)
 
 
-def _programs(settings: Settings) -> Iterator[Finding]:
+def _check_programs(settings: Settings) -> Iterator[Finding]:
     setup = "halab setup"
     if settings.engine != Settings.model_fields["engine"].default:
         setup = f"HALAB_ENGINE={settings.engine} {setup}"
-    for group in programs.groups(settings):
+    for group in programs.list_groups(settings):
         if group in NEEDED_BY:
-            yield _found(NEEDED_BY[group], programs.needed_by(group), setup)
+            yield _check_installed(NEEDED_BY[group], programs.find_needed_programs(group), setup)
     name = settings.capabilities.libvirt_driver
     if not name:
         return
@@ -133,8 +134,8 @@ def _programs(settings: Settings) -> Iterator[Finding]:
     yield Finding(f"libvirt's {name} driver", bool(driver), str(driver or "not found"), fix)
 
 
-def _found(what: str, needed: dict[str, str], setup: str) -> Finding:
-    """Whether all of these programs (name -> Debian package) are on this machine."""
+def _check_installed(what: str, needed: dict[str, str], setup: str) -> Finding:
+    """Check that all of these programs (name -> Debian package) are on this machine."""
     path = os.environ.get("PATH", "") + ":/usr/sbin:/sbin"
     missing = [name for name in needed if not shutil.which(name, path=path)]
     if not missing:
@@ -144,7 +145,7 @@ def _found(what: str, needed: dict[str, str], setup: str) -> Finding:
     return Finding(what, False, f"not found: {', '.join(missing)}", fix)
 
 
-def _kernel(settings: Settings) -> Iterator[Finding]:
+def _check_kernel(settings: Settings) -> Iterator[Finding]:
     if cgroups.is_pure_v2():
         layout = "v2"
     elif cgroups.list_hierarchies():
@@ -152,26 +153,33 @@ def _kernel(settings: Settings) -> Iterator[Finding]:
     else:
         layout = "none"
     yield Finding("cgroups", layout != "none", layout, "mount the cgroup file systems")
-    yield from map(_allowed, permissions.check_for_every_lab())
+    yield from map(_convert_permission, permissions.check_for_every_lab())
     if settings.capabilities.shares_kernel:
-        yield from _containers()
-        fit = inotify.count_fitting_labs(settings.nodes)
-        yield Finding("inotify instances", fit > 0, f"enough for {fit} labs", inotify.RAISE_COMMAND)
-        yield from map(_allowed, permissions.check_for_containers(settings.cache, settings.state))
+        yield from _check_container_support()
+        lab_count = inotify.count_fitting_labs(settings.nodes)
+        yield Finding(
+            "inotify instances",
+            lab_count > 0,
+            f"enough for {lab_count} labs",
+            inotify.RAISE_COMMAND,
+        )
+        yield from map(
+            _convert_permission, permissions.check_for_containers(settings.cache, settings.state)
+        )
     if settings.capabilities.boots_kernel:
         tun = Path("/dev/net/tun")
         seen = "there" if tun.exists() else "not there"
         yield Finding(str(tun), tun.exists(), seen, "modprobe tun")
 
 
-def _allowed(permission: Permission) -> Finding:
-    """The finding about a permission."""
+def _convert_permission(permission: Permission) -> Finding:
+    """Return a finding that says whether the kernel grants this permission."""
     seen = permission.refused or "yes"
     return Finding(permission.what, not permission.refused, seen, permission.fix)
 
 
-def _containers() -> Iterator[Finding]:
-    """What containers need of the kernel."""
+def _check_container_support() -> Iterator[Finding]:
+    """Check what containers need of the kernel."""
     limit = Path("/proc/sys/user/max_user_namespaces")
     allowed = limit.exists() and int(limit.read_text()) > 0
     yield Finding(
@@ -192,19 +200,19 @@ def _containers() -> Iterator[Finding]:
         "a kernel with idmapped mounts on overlay's lower layer (5.19)",
         (int(major), int(minor)) >= (5, 19),
         os.uname().release,
-        _newer_kernel(),
+        _explain_kernel_update(),
     )
 
 
-def _faults(settings: Settings) -> Iterator[Finding]:
-    """What only the network faults of chapter 06 need. Only root can try it."""
+def _check_network_faults(settings: Settings) -> Iterator[Finding]:
+    """Check what only the network faults of chapter 06 need. Only root can try it."""
     bridge = settings.capabilities.owns_network and settings.bridge_type == "linux"
     if bridge and os.geteuid() == 0:
-        yield from map(_allowed, permissions.check_for_network_faults())
+        yield from map(_convert_permission, permissions.check_for_network_faults())
 
 
-def _newer_kernel() -> str:
-    """How to get another kernel on this machine. WSL and Docker Desktop bring their own."""
+def _explain_kernel_update() -> str:
+    """Say how to get a newer kernel on this machine. WSL and Docker Desktop bring their own."""
     release = os.uname().release
     if "microsoft" in release:
         return "run `wsl --update` in Windows, then `wsl --shutdown`"
@@ -218,22 +226,22 @@ def _has_module(name: str) -> bool:
     return any(modules.glob(f"**/{name}.ko*"))
 
 
-def _memory_of_machines(settings: Settings) -> list[Finding]:
-    """Whether all virtual machines fit into the memory that is free."""
+def _check_memory_for_machines(settings: Settings) -> list[Finding]:
+    """Check that all virtual machines fit into the free memory."""
     if not settings.capabilities.boots_kernel:
         return []
-    each = settings.memory + OVERHEAD
-    if _emulated(settings):
-        each += TRANSLATION_CACHE_MIB
-    need = settings.nodes * each
+    per_machine = settings.memory + QEMU_OVERHEAD_MIB
+    if _will_be_emulated(settings):
+        per_machine += TRANSLATION_CACHE_MIB
+    need = settings.nodes * per_machine
     free = psutil.virtual_memory().available // MIB
     what = f"{need} MiB of memory for {settings.nodes} machines"
     fix = "set fewer nodes, a smaller HALAB_MEMORY, or engine = lxc"
     return [Finding(what, free >= need, f"{free} MiB", fix)]
 
 
-def _emulated(settings: Settings) -> bool:
-    """Whether the machines will be emulated.
+def _will_be_emulated(settings: Settings) -> bool:
+    """Tell whether the virtual machines will be emulated.
 
     Until `halab up` has tried KVM, this is a guess: they will, if there is no /dev/kvm.
     """
@@ -247,48 +255,48 @@ def _emulated(settings: Settings) -> bool:
     return not accelerator.KVM.exists()
 
 
-def _disk(settings: Settings) -> Iterator[Finding]:
+def _check_disk_space(settings: Settings) -> Iterator[Finding]:
     if not settings.capabilities.makes_nodes:
         return
     for setting, folder in (("cache", settings.cache), ("state", settings.state)):
         existing = next(path for path in (folder, *folder.parents) if path.exists())
         free = shutil.disk_usage(existing).free // MIB
         yield Finding(
-            f"{DISK} MiB free for {folder}",
-            free >= DISK,
+            f"{DISK_MIB} MiB free for {folder}",
+            free >= DISK_MIB,
             f"{free} MiB",
             f"free some disk space, or set {setting} to another folder",
         )
 
 
-def _memory(settings: Settings, wanted: int = MEMORY) -> Iterator[Finding]:
-    """Whether `wanted` MiB are free, or more if so many nodes cannot start with that."""
+def _check_memory(settings: Settings, wanted: int = RECOMMENDED_MEMORY_MIB) -> Iterator[Finding]:
+    """Check that `wanted` MiB are free, or more if the nodes cannot start with that."""
     if not settings.capabilities.makes_nodes:
         return
-    need = max(wanted, LEAST + settings.nodes * PER_CONTAINER)
+    need = max(wanted, BASE_MEMORY_MIB + settings.nodes * CONTAINER_MEMORY_MIB)
     free = read_free_memory() // MIB
     fix = "close other programs, or stop another lab; in a container or in WSL, give it more memory"
     yield Finding(f"{need} MiB of memory", free >= need, f"{free} MiB", fix)
 
 
-def _image(settings: Settings) -> Iterator[Finding]:
+def _check_image(settings: Settings) -> Iterator[Finding]:
     if not settings.capabilities.makes_nodes:
         return
     image = Image(settings)
-    there = image.built or image.packed.exists()
-    yield Finding("the golden image", there, str(image), "halab image")
+    is_present = image.built or image.packed.exists()
+    yield Finding("the golden image", is_present, str(image), "halab image")
     if settings.capabilities.boots_kernel and image.built:
         disk = MachineImage(image)
         yield Finding("the golden image on a disk", disk.built, str(disk), "halab image")
-        yield _accelerator(settings, disk)
+        yield _check_accelerator(settings, disk)
 
 
-def _accelerator(settings: Settings, disk: MachineImage) -> Finding:
-    """What `halab up` found out about KVM. It is not tried here, because that needs root."""
-    found = accelerator.read_cached_answer(settings, disk.folder / "vmlinuz")
-    works = settings.accel != "kvm" or found is None or found.accel == "kvm"
-    seen = str(found or "not tried yet; `halab up` tries it")
-    if found and found.accel == "tcg":
+def _check_accelerator(settings: Settings, disk: MachineImage) -> Finding:
+    """Report what `halab up` found out about KVM. Trying it here would need root."""
+    probe = accelerator.read_cached_answer(settings, disk.folder / "vmlinuz")
+    works = settings.accel != "kvm" or probe is None or probe.accel == "kvm"
+    seen = str(probe or "not tried yet; `halab up` tries it")
+    if probe and probe.accel == "tcg":
         seen += f"; {accelerator.RETRY_ADVICE}"
     if settings.accel == "tcg":
         seen += ", set to tcg"

@@ -21,8 +21,8 @@ class Package:
     programs: tuple[str, ...]
 
 
-def packages() -> list[Package]:
-    """All rows of the table."""
+def read_packages() -> list[Package]:
+    """Return all rows of the table."""
     rows = []
     for line in TABLE.read_text().splitlines():
         if line and not line.startswith("#"):
@@ -31,8 +31,8 @@ def packages() -> list[Package]:
     return rows
 
 
-def groups(settings: Settings) -> list[str]:
-    """Those who need programs for a lab with these settings, as the table names them."""
+def list_groups(settings: Settings) -> list[str]:
+    """Return the groups in the table's first column that a lab with these settings needs."""
     wanted = list(settings.capabilities.programs)
     if settings.bridge_type == "openvswitch":
         wanted.append("openvswitch")
@@ -41,10 +41,10 @@ def groups(settings: Settings) -> list[str]:
     return wanted
 
 
-def needed_by(who: str) -> dict[str, str]:
-    """Program -> the Debian package that contains it, for one value of the table's first column."""
-    found: dict[str, str] = {}
-    for row in packages():
-        if row.needed_by == who:
-            found |= dict.fromkeys(row.programs, row.name)
-    return found
+def find_needed_programs(group: str) -> dict[str, str]:
+    """Return program -> the Debian package that contains it, for one group of the table."""
+    packages_by_program: dict[str, str] = {}
+    for row in read_packages():
+        if row.needed_by == group:
+            packages_by_program |= dict.fromkeys(row.programs, row.name)
+    return packages_by_program

@@ -21,37 +21,37 @@ from halabctl.root_side.broker import snapshot_cache
 
 RELEASES = get_args(Settings.model_fields["release"].annotation)
 #: What halab makes in `cache`: images, interrupted builds, the KVM probe, chapters' disks, replays.
-OF_THE_CACHE = re.compile(
+CACHE_ENTRY = re.compile(
     rf"({'|'.join(RELEASES)})-(vm-)?[0-9a-f]{{12}}|\.building-\w+|accelerator\.json|\.lock"
     f"|{snapshot_cache.FOLDER}|{replays.FOLDER}"
 )
 #: The lock that whoever builds an image holds (`halabctl.root_side.images`).
-BUILDING = ".lock"
+BUILD_LOCK = ".lock"
 
 
-def labs(settings: Settings) -> list[Host]:
-    """The labs in the folder `state`, running or not, in the order of their names."""
-    found = []
-    for folder in _children(settings.state):
+def find_labs(settings: Settings) -> list[Host]:
+    """Return the labs in the folder `state`, running or not, in the order of their names."""
+    hosts = []
+    for folder in _list_entries(settings.state):
         if not LabPaths(folder).holds_a_lab:
             continue
         with suppress(UsageError):  # No lab can have such a name, or the folder is a stranger's.
-            found.append(Host(load(name=folder.name)))
-    return found
+            hosts.append(Host(load(name=folder.name)))
+    return hosts
 
 
-def files(settings: Settings) -> list[Path]:
-    """The images and the other files that halab made in the folder `cache`."""
-    return [path for path in _children(settings.cache) if OF_THE_CACHE.fullmatch(path.name)]
+def find_cache_files(settings: Settings) -> list[Path]:
+    """Return the images and the other files that halab made in the folder `cache`."""
+    return [path for path in _list_entries(settings.cache) if CACHE_ENTRY.fullmatch(path.name)]
 
 
-def size(path: Path) -> str:
-    """How much disk a path takes, for people. What is mounted below it does not count."""
+def measure_size(path: Path) -> str:
+    """Return how much disk a path takes, such as "1.2G". Mounts below it do not count."""
     # du(1) fails for files that vanish while it counts, and prints the sum anyway.
-    done = run_here(
+    result = run_here(
         "du", "--summarize", "--one-file-system", "--human-readable", str(path), timeout=60
     )
-    return done.stdout.partition("\t")[0] or "?"
+    return result.stdout.partition("\t")[0] or "?"
 
 
 def remove(settings: Settings) -> list[Path]:
@@ -61,19 +61,19 @@ def remove(settings: Settings) -> list[Path]:
     stays mounted below an image: files behind a mount are never removed.
     """
     if settings.cache.is_dir():
-        with lock_or_wait(settings.cache / BUILDING, lambda: None):
-            for path in files(settings):
-                if path.name != BUILDING:
+        with lock_or_wait(settings.cache / BUILD_LOCK, lambda: None):
+            for path in find_cache_files(settings):
+                if path.name != BUILD_LOCK:
                     remove_tree(path)
-    left = []
+    remaining = []
     for folder in (settings.cache, settings.state):
         with suppress(OSError):
             folder.rmdir()
         if folder.is_dir() and any(folder.iterdir()):
-            left.append(folder)
-    return left
+            remaining.append(folder)
+    return remaining
 
 
-def _children(folder: Path) -> list[Path]:
-    """What is in a folder, in the order of the names; nothing if there is no such folder."""
+def _list_entries(folder: Path) -> list[Path]:
+    """Return what is in a folder, in the order of the names; nothing if it does not exist."""
     return sorted(folder.iterdir()) if folder.is_dir() else []

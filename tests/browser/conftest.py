@@ -120,14 +120,14 @@ def served(browser, tmp_path_factory) -> Iterator[tuple[Desk, Overview]]:
         patch.setenv("HALAB_NAME", f"page{os.getpid()}")
         patch.setenv("HALAB_STATE", str(top / "state"))
         settings, folder = load(), top / "work"
-        own = jupyterlab.own_folder(folder)
+        own = jupyterlab.make_server_folder(folder)
         free.bind(("127.0.0.1", 0))
         address = free.getsockname()
         base = f"http://127.0.0.1:{address[1]}"
         jupyterlab.configure(settings, own)
-        jupyterlab.arrange(own / jupyterlab.WORKSPACE, base)
-        jupyterlab.lay_out(settings, folder, base, "student")
-        overview, env = Overview(settings, folder), jupyterlab._environment(own, top, "secret")
+        jupyterlab.write_workspace(own / jupyterlab.WORKSPACE, base)
+        jupyterlab.fill_student_folder(settings, folder, base, "student")
+        overview, env = Overview(settings, folder), jupyterlab._make_environment(own, top, "secret")
 
     def listens() -> bool:
         with socket.socket() as link:

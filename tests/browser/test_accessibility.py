@@ -8,7 +8,7 @@ from playwright.sync_api import Browser
 from halab.core.template import render
 from halab.desk import colours
 from halab.grading.report import Chapter, Check
-from halabctl.jupyter.closed_page import explanation
+from halabctl.jupyter.closed_page import explain_end
 from tests.chromium import violations
 
 NODE = {"address": "192.168.100.10", "silent": None, "members": [1, 2], "quorate": True}
@@ -52,7 +52,7 @@ def test_the_live_picture(browser: Browser, scheme: str) -> None:
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_the_page_after_the_end_of_the_lab(browser: Browser, scheme: str) -> None:
     page = browser.new_page(color_scheme=scheme)
-    page.set_content(render("closed.html.j2", sentences=explanation(Path("/work"))))
+    page.set_content(render("closed.html.j2", sentences=explain_end(Path("/work"))))
     assert violations(page) == []
 
 

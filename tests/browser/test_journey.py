@@ -8,7 +8,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from halabctl.jupyter.live.live_picture import FOREIGN
+from halabctl.jupyter.live.live_picture import NODE_PAGE_POLICY
 from tests.browser.desk import SHOTS
 from tests.chromium import violations
 
@@ -143,7 +143,7 @@ def test_the_proxy_keeps_the_header_of_the_sandbox(desk, accept):
     headers: dict[str, list[str]] = {}
     for header in desk.page.request.get(url, headers={"Accept": accept}).headers_array:
         headers.setdefault(header["name"].lower(), []).append(header["value"])
-    assert headers["content-security-policy"] == [FOREIGN]
+    assert headers["content-security-policy"] == [NODE_PAGE_POLICY]
     assert "set-cookie" not in headers
 
 

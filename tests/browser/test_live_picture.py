@@ -30,10 +30,10 @@ def now(file, address="192.168.100.100", **first):
     status, cib = ((CAPTURED / "trixie" / name).read_text() for name in (file, "cib.xml"))
     cib = cib.replace("192.168.100.100", address)
     view = live_state.NodeView("running", Sight.NOT_HELD, (1, 2, 3), True, parse_status(status), 0)
-    view = replace(view, configured=live_state._configured(parse(cib, "cib")))
+    view = replace(view, configured=live_state._find_configured_addresses(parse(cib, "cib")))
     lab = Lab(Settings())
     views = {node.name: view for node in lab} | {"pacemaker01": replace(view, **first)}
-    return live_state.picture(lab, views, 0) | {"incident": None}
+    return live_state.make_picture(lab, views, 0) | {"incident": None}
 
 
 @pytest.fixture

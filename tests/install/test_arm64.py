@@ -17,8 +17,8 @@ ROOT = Path(__file__).parents[2]
 def test_debian_has_every_package_for_arm64(tmp_path: Path) -> None:
     if not shutil.which("mmdebstrap"):
         pytest.skip("mmdebstrap is not installed")
-    wanted = [row.name for row in programs.packages() if row.needed_by in ("setup", "always")]
-    wanted += [row.name for row in programs.packages() if row.needed_by == "nodes"]
+    wanted = [row.name for row in programs.read_packages() if row.needed_by in ("setup", "always")]
+    wanted += [row.name for row in programs.read_packages() if row.needed_by == "nodes"]
     done = subprocess.run(
         [
             *("mmdebstrap", "--simulate", "--architectures=arm64", "--skip=check/qemu"),

@@ -317,10 +317,10 @@ get_ipython().run_cell(exercises.find("nat").solution)
 @sample(c01=0)
 def takes_our_disks_from_the_cache(folder):
     source = f"""
-from halabctl import chapter_choice; from halabctl.run import checkpoints
-if checkpoints.newest(lab, chapter_choice.list_notebooks_up_to("{ONE}")):
+from halabctl import chapter_choice; from halabctl.run import snapshots
+if snapshots.count_covered_chapters(lab, chapter_choice.list_notebooks_up_to("{ONE}")):
     lab.down()
-    checkpoints.restore(lab, chapter_choice.list_notebooks_up_to("{ONE}"), print)
+    snapshots.restore(lab, chapter_choice.list_notebooks_up_to("{ONE}"), print)
 """
     notebook = blank(ONE)
     notebook.cells.append(new_code_cell(source))

@@ -48,7 +48,9 @@ def jupyterlab() -> Iterator[Path]:
         path = Path(folder, proxy.SOCKET)
         with subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL) as process:
             try:
-                eventually(lambda: proxy.answers(path), within="boot", what="JupyterLab answers")
+                eventually(
+                    lambda: proxy.is_listening(path), within="boot", what="JupyterLab answers"
+                )
                 yield path
             finally:
                 process.terminate()

@@ -18,16 +18,16 @@ crm_resource --resource DbClone --locate | grep 'pacemaker01 Promoted'"""
 WRITE = f"""{PSQL} -c 'create table orders (n int); insert into orders values (0)'
 systemd-run sh -c "while sleep 0.2; do {PSQL} -c 'insert into orders values (1)'; done" """
 KEEP_AND_RESTORE = """
-from halabctl import chapter_choice; from halabctl.run import checkpoints
+from halabctl import chapter_choice; from halabctl.run import snapshots
 from halab.lab.lab import current
 
 lab, way = current(), chapter_choice.list_notebooks_up_to("12-database")
 rows = "psql -h 192.168.100.201 -U postgres -Atc 'select count(*) from orders'"
 before = int(lab[1].check_output(rows))
-checkpoints.keep(lab, way, print)
+snapshots.take(lab, way, print)
 assert int(lab[1].check_output(rows)) > before + 5, "the client did not write during the copy"
 lab.down()
-checkpoints.restore(lab, way, print)
+snapshots.restore(lab, way, print)
 """
 
 

@@ -17,7 +17,7 @@ from halab.core.locks import is_held
 from halab.core.timeouts import eventually
 from halab.host.student_side import HOME
 from halab.host.user_ids import STUDENTS
-from halabctl.jupyter.proxy import OWN
+from halabctl.jupyter.proxy import SERVER_FOLDER
 from halabctl.root_side.isolation.cgroups import ROOT
 from tests.live.livelab import REPOSITORY, finish
 
@@ -233,7 +233,7 @@ def test_sigterm_to_a_users_halab_lab_ends_jupyterlab_in_the_lab_host_too(
         command.terminate()
         assert finish(command).status == 0
         assert "JupyterLab is closed" in log.read_text().splitlines()[-1]
-        assert not is_held(folder / OWN / "lock")
+        assert not is_held(folder / SERVER_FOLDER / "lock")
 
 
 def test_a_user_without_sudo_gets_an_error_that_says_so(new_lab, new_user, checkout, tmp_path):

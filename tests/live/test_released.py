@@ -8,7 +8,7 @@ import pytest
 
 from halabctl.classroom.records.results import Results
 from halabctl.editions import maximum_points
-from halabctl.jupyter.jupyterlab import lay_out
+from halabctl.jupyter.jupyterlab import fill_student_folder
 from tests import older_hand_ins
 from tests.live.livelab import REPOSITORY, Live
 from tests.released import unpack
@@ -127,7 +127,7 @@ def test_results_of_0_2_regrade_and_continue(new_lab, tmp_path):
 @pytest.mark.slow
 def test_updated_work_gets_every_point(new_lab, tmp_path):
     live, work = new_lab(), unpack("work-b62ba21", tmp_path / "work")
-    lay_out(live.settings, work, "http://127.0.0.1:8888", "student")
+    fill_student_folder(live.settings, work, "http://127.0.0.1:8888", "student")
     done = live.halab("run", "--notebooks", str(work), "--to", "07", timeout=3000)
     assert done.ok, done.stdout + done.stderr
 

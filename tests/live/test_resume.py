@@ -107,10 +107,10 @@ def test_a_hand_in_gets_no_disks_from_the_cache(cluster, new_lab):
     """`halabctl.classroom.graders.sandbox.confine` sets the mark."""
     live = new_lab().up("--empty")
     ask = "import halab; from halabctl import chapter_choice; "
-    ask += "from halabctl.run import checkpoints as c; lab = halab.lab(); "
+    ask += "from halabctl.run import snapshots as c; lab = halab.lab(); "
     take = (
         ask
-        + "c._take_from_cache(lab, c.name_of(chapter_choice.list_notebooks_up_to('02-corosync')))"
+        + "c._take_from_cache(lab, c.make_name(chapter_choice.list_notebooks_up_to('02-corosync')))"
     )
     ok(live, "exec", "--", "python", "-c", take)
     saved_clusters.grading_lab_mark(live.settings.paths).touch()

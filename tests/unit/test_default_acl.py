@@ -9,7 +9,7 @@ from halab.core.files import read_config, refuse_untrusted
 from halab.course.variant import Variant
 from halabctl.editions.student_edition import write_student
 from halabctl.file_trees import make_folder
-from halabctl.jupyter.jupyterlab import own_folder
+from halabctl.jupyter.jupyterlab import make_server_folder
 
 
 @pytest.fixture(autouse=True)
@@ -26,7 +26,7 @@ def default_acl(tmp_path):
 
 def test_jupyterlab_starts_in_a_new_folder(tmp_path):
     make_folder(tmp_path / "course/work")
-    assert not own_folder(tmp_path / "course/work").stat().st_mode & 0o022
+    assert not make_server_folder(tmp_path / "course/work").stat().st_mode & 0o022
 
 
 def test_a_new_edition_and_its_settings_are_accepted(tmp_path):

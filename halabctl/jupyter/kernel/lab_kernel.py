@@ -22,7 +22,7 @@ from halab.core.paths import IN_CHECKOUT
 from halab.core.timeouts import eventually
 from halab.course import batch_runs, clusters
 from halab.desk import hidden_folder
-from halabctl.jupyter.kernel.papermill_paths import temporary_mount
+from halabctl.jupyter.kernel.papermill_paths import find_temporary_mount
 
 #: The numbers that end the names of the kernel's sockets.
 CHANNELS = {"shell_port": 1, "iopub_port": 2, "stdin_port": 3, "control_port": 4, "hb_port": 5}
@@ -32,26 +32,34 @@ ELSEWHERE = b"?"
 
 
 def main(link: socket.socket, folder: Path) -> None:
+    """Start the kernel with its sockets in `folder`, and serve `link` until either one ends."""
     line = link.makefile("rb", buffering=0).readline()
     if not line:  # the client has gone already
         sys.exit()
-    asked = json.loads(line)
-    connection = asked["connection"] | CHANNELS | {"transport": "ipc", "ip": f"{folder}/k"}
+    request = json.loads(line)
+    connection = request["connection"] | CHANNELS | {"transport": "ipc", "ip": f"{folder}/k"}
     (folder / "kernel.json").write_text(json.dumps(connection))
     # An installed halab writes its verdicts below the working directory.
-    is_writable = any(os.access(asked["cwd"] + end, os.W_OK) for end in ("", "/runs"))
-    usable = (IN_CHECKOUT or is_writable) and os.path.isdir(asked["cwd"])
+    is_writable = any(os.access(request["cwd"] + end, os.W_OK) for end in ("", "/runs"))
+    is_cwd_usable = (IN_CHECKOUT or is_writable) and os.path.isdir(request["cwd"])
     os.environ.pop(clusters.COMMAND_VARIABLE, None)
-    env = os.environ | {batch_runs.RELAYED: batch_runs.PARALLEL if asked.get("parallel") else "1"}
-    if asked.get("nbgrader"):
+    env = os.environ | {batch_runs.RELAYED: batch_runs.PARALLEL if request.get("parallel") else "1"}
+    if request.get("nbgrader"):
         env[batch_runs.NBGRADER] = "1"
-    hidden = not usable or temporary_mount(Path(asked["cwd"]))
-    if hidden:
-        env[hidden_folder.FOLDER_VARIABLE] = asked["cwd"]
-        asked["more"].append(f"--ext={hidden_folder.__name__}")
+    is_cwd_hidden = not is_cwd_usable or find_temporary_mount(Path(request["cwd"]))
+    if is_cwd_hidden:
+        env[hidden_folder.FOLDER_VARIABLE] = request["cwd"]
+        request["more"].append(f"--ext={hidden_folder.__name__}")
     kernel = psutil.Popen(
-        [sys.executable, "-m", "ipykernel_launcher", "-f", folder / "kernel.json", *asked["more"]],
-        cwd=asked["cwd"] if usable else Path.home(),
+        [
+            sys.executable,
+            "-m",
+            "ipykernel_launcher",
+            "-f",
+            folder / "kernel.json",
+            *request["more"],
+        ],
+        cwd=request["cwd"] if is_cwd_usable else Path.home(),
         env=env,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
@@ -62,7 +70,7 @@ def main(link: socket.socket, folder: Path) -> None:
             lambda: kernel.poll() is not None or len(list(folder.glob("k-*"))) == len(CHANNELS),
             within="boot",
         )
-        link.sendall(ELSEWHERE if hidden else READY)
+        link.sendall(ELSEWHERE if is_cwd_hidden else READY)
         while kernel.poll() is None:
             if not select.select([link], [], [], 0.2)[0]:
                 continue

@@ -19,8 +19,8 @@ from halab.host.lab_host import Host
 SETTINGS = {"lab_name": "name", "engine": "engine", "nodes": "nodes"}
 
 
-def parsed(command: Sequence[str]) -> dict[str, Any]:
-    """papermill's arguments by their names; empty for another program."""
+def parse(command: Sequence[str]) -> dict[str, Any]:
+    """Return papermill's arguments by their names; empty if the command is another program."""
     names = [Path(word).name for word in command[:3]]  # Python and its `-m` may come first
     if "papermill" not in names or not names[0].startswith(("python", "papermill")):
         return {}
@@ -28,18 +28,20 @@ def parsed(command: Sequence[str]) -> dict[str, Any]:
     return papermill.make_context("papermill", words, resilient_parsing=True).params
 
 
-def _parameters(given: dict[str, Any]) -> dict[str, object]:
+def _read_parameters(arguments: dict[str, Any]) -> dict[str, object]:
     """The notebook's parameters. A later source overrides an earlier one, as in papermill."""
-    found: dict[str, object] = {}
+    parameters: dict[str, object] = {}
     with suppress(OSError, ValueError, TypeError, yaml.YAMLError):  # papermill reports these
-        texts = [b64decode(text) for text in given["parameters_base64"] or ()]
-        texts += [Path(name).read_bytes() for name in given["parameters_file"] or ()]
-        for text in [*texts, *(given["parameters_yaml"] or ())]:
-            found.update(yaml.safe_load(text) or {})
-    return found | dict(given["parameters"] or ()) | dict(given["parameters_raw"] or ())
+        texts = [b64decode(text) for text in arguments["parameters_base64"] or ()]
+        texts += [Path(name).read_bytes() for name in arguments["parameters_file"] or ()]
+        for text in [*texts, *(arguments["parameters_yaml"] or ())]:
+            parameters.update(yaml.safe_load(text) or {})
+    return (
+        parameters | dict(arguments["parameters"] or ()) | dict(arguments["parameters_raw"] or ())
+    )
 
 
-def _before_chdir(file: str, cwd: str) -> Path:
+def _find_file_before_chdir(file: str, cwd: str) -> Path:
     """Find a file that papermill read before it followed `--cwd` to here. Raises UsageError."""
     if os.path.isabs(file):
         return Path(file)
@@ -57,34 +59,34 @@ def _before_chdir(file: str, cwd: str) -> Path:
 
 
 def choose_lab(command: Sequence[str], prefix: str = "", *, running: bool = False) -> None:
-    """If this is papermill, set the variables of the lab that its parameters ask for.
+    """If the command is papermill, set the variables of the lab that its parameters ask for.
 
-    Raises UsageError if that lab has other settings. `prefix` stood before the command.
-    `running`: that papermill has started this process.
+    Raises UsageError if that lab has other settings. Its advice repeats the command after `prefix`.
+    `running` means that this papermill has started our process, and may have changed its folder.
     """
-    if not (given := parsed(command)):
+    if not (arguments := parse(command)):
         return
-    if running and given["cwd"]:
-        files = given["parameters_file"] or ()
-        given["parameters_file"] = [
-            _before_chdir(one, given["cwd"]) for one in files if "://" not in one
+    if running and arguments["cwd"]:
+        files = arguments["parameters_file"] or ()
+        arguments["parameters_file"] = [
+            _find_file_before_chdir(file, arguments["cwd"]) for file in files if "://" not in file
         ]
-    asked = {}
-    for name, value in _parameters(given).items():
+    wanted = {}
+    for name, value in _read_parameters(arguments).items():
         if name in SETTINGS and str(value) != "None":
             setting = SETTINGS[name]
-            asked[setting] = str(value)
+            wanted[setting] = str(value)
             os.environ[PREFIX + setting.upper()] = str(value)
     host = Host(load())
     if not (record := host.readable_record):
         return
     for key in ("engine", "nodes"):
-        has, name = str(record.settings[key]), host.settings.name
-        if asked.get(key, has) != has:
-            again = shlex.join([*command, "-r", "lab_name", f"{key}-{asked[key]}"])
-            problem = f"lab {name} has {key}={has}, but you ask for {key}={asked[key]}"
-            raise UsageError(problem, fix=f"use a second lab: {prefix}{again}")
-        if has != str(
+        actual, name = str(record.settings[key]), host.settings.name
+        if wanted.get(key, actual) != actual:
+            second_command = shlex.join([*command, "-r", "lab_name", f"{key}-{wanted[key]}"])
+            problem = f"lab {name} has {key}={actual}, but you ask for {key}={wanted[key]}"
+            raise UsageError(problem, fix=f"use a second lab: {prefix}{second_command}")
+        if actual != str(
             getattr(host.settings, key)
         ):  # a parameter that is None takes the lab's value
-            os.environ.setdefault(PREFIX + key.upper(), has)
+            os.environ.setdefault(PREFIX + key.upper(), actual)

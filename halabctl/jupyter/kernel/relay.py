@@ -41,13 +41,13 @@ from halabctl.root_side.images import mirror_access
 from halabctl.root_side.images.root_file_system import Image
 
 #: Seconds for the lab's start. papermill, nbval and JupyterLab wait 60 s for a kernel.
-PATIENCE = 45
+START_TIMEOUT = 45
 #: In the lab's folder: where its owner gets a kernel without sudo.
 SOCKET = "kernels.sock"
 #: Seconds without a kernel after which that socket closes: behind it, root runs the owner's code.
-IDLE = 600
+IDLE_TIMEOUT = 600
 #: A mark in the connection file. Jupyter restarts a dead kernel, which must not undo `halab stop`.
-ENDED = "halab_ended"
+ENDED_KEY = "halab_ended"
 
 
 def main() -> None:
@@ -63,33 +63,33 @@ def main() -> None:
     request["nbgrader"] = "NBGRADER_EXECUTION" in os.environ
     request["parallel"] = by_nbval and os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1") != "1"
     try:
-        if connection.pop(ENDED, False):
+        if connection.pop(ENDED_KEY, False):
             file.write_text(json.dumps(connection))
             raise HostDown("the lab was stopped", fix="restart the kernel to start it again")
         with ExitStack() as stack:
             with suppress(psutil.Error):
                 papermill_arguments.choose_lab(client.cmdline(), running=True)
                 os.chdir(client.cwd())  # an installed halab makes `runs/` and `work/` there
-            link = _start(stack, json.dumps(request).encode() + b"\n")
+            link = _start_kernel(stack, json.dumps(request).encode() + b"\n")
             asyncio.run(_relay(link, connection, client.pid))
     except HalabError as error:
-        _refuse(error)
+        _run_refusing_kernel(error)
     else:
         with suppress(HalabError, OSError):
             if not Host(load()).process and file.exists():
-                file.write_text(json.dumps(connection | {ENDED: True}))
+                file.write_text(json.dumps(connection | {ENDED_KEY: True}))
 
 
-def _command(*options: str) -> list[str]:
-    """The kernel's command, for root. As a command of halab, it takes no cluster over."""
+def _make_kernel_command(*options: str) -> list[str]:
+    """Return root's command for the kernel. It counts as halab's, so it takes no cluster over."""
     variables = os.environ | {clusters.COMMAND_VARIABLE: clusters.make_command_id()}
     settings = [f"{name}={value}" for name, value in variables.items() if name.startswith(PREFIX)]
     inside = build_python_command("halabctl.jupyter.kernel.lab_kernel")
     return ["env", *settings, *build_python_command("halab", "exec", *options, "--", *inside)]
 
 
-def _sudo() -> list[str] | None:
-    """The words that run a command as root without a question, if any do."""
+def _find_sudo_prefix() -> list[str] | None:
+    """Return the words that run a command as root without a password; None if there are none."""
     if os.geteuid() == 0:
         return []
     for options in (mirror_access.sudo_options(), []):
@@ -99,34 +99,32 @@ def _sudo() -> list[str] | None:
     return None
 
 
-def _start(stack: ExitStack, request: bytes) -> socket.socket:
-    """Start the kernel, and its lab if need be. Returns its stdin. Raises HalabError."""
+def _start_kernel(stack: ExitStack, request: bytes) -> socket.socket:
+    """Start the kernel, and its lab if need be, and return a socket to it. Raises HalabError."""
     settings, log = load(), stack.enter_context(TemporaryFile())  # noqa: SIM115
-    given = [
+    assignments = [
         f"{name}={shlex.quote(value)} "
         for name, value in os.environ.items()
         if name.startswith(PREFIX)
     ]
-    first = (
-        f"so first run `{''.join(given)}{network_guard.find_halab_command()} kernel` in a terminal"
-    )
+    advice = f"so first run `{''.join(assignments)}{network_guard.find_halab_command()} kernel` in a terminal"
     if (service := Client(settings.folder / SOCKET)).answers:
         link = stack.enter_context(service.talk("kernel"))
-    elif (sudo := _sudo()) is None:
-        raise HostDown(f"the lab needs root, and a kernel cannot ask for a password, {first}")
+    elif (sudo := _find_sudo_prefix()) is None:
+        raise HostDown(f"the lab needs root, and a kernel cannot ask for a password, {advice}")
     elif settings.capabilities.makes_nodes and not (
         settings.folder.exists() or Image(settings).built
     ):
-        raise HostDown(f"the nodes' image takes longer to build than Jupyter waits, {first}")
+        raise HostDown(f"the nodes' image takes longer to build than Jupyter waits, {advice}")
     else:
-        link, theirs = map(stack.enter_context, socket.socketpair())
+        link, kernel_end = map(stack.enter_context, socket.socketpair())
         # In a session of its own, it survives a kill of our process group, and can clean up.
-        command = [*sudo, *_command("--up")]
+        command = [*sudo, *_make_kernel_command("--up")]
         subprocess.Popen(
-            command, stdin=theirs.fileno(), stdout=log, stderr=log, start_new_session=True
+            command, stdin=kernel_end.fileno(), stdout=log, stderr=log, start_new_session=True
         )
-        theirs.close()
-    link.settimeout(PATIENCE)
+        kernel_end.close()
+    link.settimeout(START_TIMEOUT)
     try:
         link.sendall(request)
         answer = link.recv(1)
@@ -135,27 +133,31 @@ def _start(stack: ExitStack, request: bytes) -> socket.socket:
         if answer in (READY, ELSEWHERE):
             return link
     except TimeoutError:
-        raise HostDown(f"the lab takes longer to start than Jupyter waits, {first}") from None
+        raise HostDown(f"the lab takes longer to start than Jupyter waits, {advice}") from None
     except ConnectionError:
         pass
     log.seek(0)
-    said = log.read().decode(errors="replace").strip()
+    output = log.read().decode(errors="replace").strip()
     raise HostDown(
-        said or "the kernel did not start in the lab", fix="" if said else "halab status"
+        output or "the kernel did not start in the lab", fix="" if output else "halab status"
     )
 
 
-async def _relay(link: socket.socket, connection: dict, client: int) -> None:
+async def _relay(link: socket.socket, connection: dict, client_pid: int) -> None:
+    """Accept the client's connections, and pass each to the kernel, until one of them ends."""
+
     async def connect(
         channel: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         with suppress(OSError, ValueError, asyncio.CancelledError):  # the kernel has ended
-            if _user_behind(writer.get_extra_info("socket")) != os.geteuid():
+            if _find_peer_user(writer.get_extra_info("socket")) != os.geteuid():
                 raise PermissionError("Jupyter signs its messages, but anyone could read them")
             link.sendall(bytes([channel]))
-            (end,) = socket.recv_fds(link, 1, 1)[1]
-            back, forth = await asyncio.open_unix_connection(sock=socket.socket(fileno=end))
-            await asyncio.gather(copy_stream(reader, forth), copy_stream(back, writer))
+            (descriptor,) = socket.recv_fds(link, 1, 1)[1]
+            from_kernel, to_kernel = await asyncio.open_unix_connection(
+                sock=socket.socket(fileno=descriptor)
+            )
+            await asyncio.gather(copy_stream(reader, to_kernel), copy_stream(from_kernel, writer))
         writer.close()
 
     with ExitStack() as stack:
@@ -168,12 +170,12 @@ async def _relay(link: socket.socket, connection: dict, client: int) -> None:
                 await asyncio.start_server(partial(connect, channel), "127.0.0.1", connection[name])
         ended = asyncio.Event()
         asyncio.get_running_loop().add_reader(link, ended.set)  # it speaks only when we ask
-        while not ended.is_set() and os.getppid() == client:
+        while not ended.is_set() and os.getppid() == client_pid:
             await asyncio.sleep(0.2)
 
 
-def _user_behind(link: socket.socket) -> int | None:
-    """The user at the other end of a connection within this machine; None if it has closed.
+def _find_peer_user(link: socket.socket) -> int | None:
+    """Return the user id at the other end of a local connection; None if that end has closed.
 
     TCP has no SO_PEERCRED, so we look for the other end's socket in /proc (proc_net(5)).
     """
@@ -193,8 +195,8 @@ def _user_behind(link: socket.socket) -> int | None:
     return None
 
 
-def _refuse(error: HalabError) -> None:
-    """Be a kernel that runs no code, and fails each cell: most clients hide a kernel's stderr."""
+def _run_refusing_kernel(error: HalabError) -> None:
+    """Run a kernel that fails each cell with this error, because most clients hide its stderr."""
     lines = error._render_traceback_()
     problem = {"ename": type(error).__name__, "evalue": str(error), "traceback": lines}
 
@@ -215,7 +217,9 @@ def serve(host: Host) -> None:
     path, process = host.folder / SOCKET, host.process
     if not process or Client(path).answers:
         return
-    with Broker(path, host.record.uid, {"kernel": lambda: Program(_command())}) as broker:
+    with Broker(
+        path, host.record.uid, {"kernel": lambda: Program(_make_kernel_command())}
+    ) as broker:
         if os.fork():
             return
         try:
@@ -229,14 +233,15 @@ def serve(host: Host) -> None:
 
 
 def _serve_until_idle(broker: Broker, lab_runs: Callable[[], bool]) -> None:
+    """Answer requests until the lab ends, or until no kernel has run for `IDLE_TIMEOUT`."""
     now = partial(time.clock_gettime, time.CLOCK_BOOTTIME)  # it goes on while a laptop sleeps
-    used, others = now(), set(threading.enumerate())
+    last_used, earlier_threads = now(), set(threading.enumerate())
     while lab_runs():
-        asked = select.select([broker], [], [], 0.5)[0]
-        if set(threading.enumerate()) - others:  # the broker has a thread for each kernel
-            used = now()
-        elif now() - used >= IDLE:
+        has_request = select.select([broker], [], [], 0.5)[0]
+        if set(threading.enumerate()) - earlier_threads:  # the broker has a thread for each kernel
+            last_used = now()
+        elif now() - last_used >= IDLE_TIMEOUT:
             return
-        if asked:
-            used = now()
+        if has_request:
+            last_used = now()
             broker.handle_request()

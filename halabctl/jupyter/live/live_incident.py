@@ -13,16 +13,23 @@ from halab.host.broker import Client, read_answer
 from halab.lab import incident_record
 
 
-def clock(paths: LabPaths) -> dict | None:
-    """The open incident, and for how many seconds it has been open. A browser's time may differ."""
+def read_clock(paths: LabPaths) -> dict | None:
+    """Return the open incident's name, its start and its age in seconds; None without one.
+
+    The age is computed here, because a browser's clock may differ from ours.
+    """
     with suppress(LabError):  # a damaged record must not hide the cluster
-        if one := incident_record.find_open_attempt(paths):
-            return {"name": one.name, "started": one.started, "seconds": time.time() - one.started}
+        if attempt := incident_record.find_open_attempt(paths):
+            return {
+                "name": attempt.name,
+                "started": attempt.started,
+                "seconds": time.time() - attempt.started,
+            }
     return None
 
 
-def ticket(paths: LabPaths) -> str:
-    """The ticket of the open incident. This starts a program, so ask once. Raises HalabError."""
+def fetch_ticket(paths: LabPaths) -> str:
+    """Return the open incident's ticket. This starts a program, so ask once. Raises HalabError."""
     talk = Client(paths.broker).talk("incident", action="ticket", name="", seed=0)
     with talk as link, link.makefile("rb") as answers:
         return read_answer(answers, "incident")

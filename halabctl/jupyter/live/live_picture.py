@@ -34,22 +34,24 @@ from halabctl.jupyter.live.visitor import Visitor
 
 #: Content-Security-Policy (https://www.w3.org/TR/CSP3/) of our own pages: they load nothing, and
 #: only Jupyter may frame them.
-OWN = "default-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
+OWN_POLICY = "default-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
 #: The policy of a page with styles and without a script.
-STYLED = f"{OWN}; style-src 'unsafe-inline'"
+STYLED_POLICY = f"{OWN_POLICY}; style-src 'unsafe-inline'"
 #: The policy of what a node serves. The browser sees that page at Jupyter's own address, where a
 #: script could start a kernel, which is root in the lab. With `sandbox` the page runs no script,
 #: submits no form, opens no window and gets no cookies.
-FOREIGN = f"{STYLED}; img-src data:; sandbox"
+NODE_PAGE_POLICY = f"{STYLED_POLICY}; img-src data:; sandbox"
 
 #: The content types of a node's page that the browser gets; every other one becomes plain text.
-SHOWN = re.compile(r"text/(html|plain)(; ?charset=[\w-]+)?", re.ASCII | re.IGNORECASE)
+ALLOWED_CONTENT_TYPE = re.compile(
+    r"text/(html|plain)(; ?charset=[\w-]+)?", re.ASCII | re.IGNORECASE
+)
 PLAIN = "text/plain; charset=utf-8"
 HTML = "text/html; charset=utf-8"
 #: Bytes that a node may answer with.
-LARGEST = 1 << 20
+MAX_ANSWER_BYTES = 1 << 20
 #: Seconds that a node's whole answer may take.
-LONGEST = 3.0
+ANSWER_TIMEOUT = 3.0
 #: A button sends this back. Jupyter checks only the login, which a browser may add to the request
 #: of any page. But only a script from our own origin can read `/now`, and so learn the key.
 _KEY = secrets.token_urlsafe()
@@ -74,44 +76,49 @@ class PictureHandler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         """Answer one request (BaseHTTPRequestHandler)."""
         # The path at the virtual IP may have only printable ASCII, so it cannot add a header.
-        below = re.fullmatch(r"/page(/[!-~]*)?", self.path)
+        page_match = re.fullmatch(r"/page(/[!-~]*)?", self.path)
         paths = self.server.poller.lab.settings.paths
-        if below:
-            self._page(below[1] or "/")
+        if page_match:
+            self._send_node_page(page_match[1] or "/")
         elif self.path == "/now":
-            now = self.server.poller.now() | {"incident": live_incident.clock(paths)}
-            now |= {"pages": self.server._visitor.strip(now), "busy": is_busy(paths), "key": _KEY}
-            if all(node["state"] == "not made" for node in now["nodes"] or ()):
-                aside = whose_cluster.find_cluster_left_aside(paths)
-                now["way_back"] = aside.how_to_get_back if aside else ""
-            self._send("application/json", json.dumps(now).encode(), OWN)
+            state = self.server.poller.poll() | {"incident": live_incident.read_clock(paths)}
+            state |= {
+                "pages": self.server._visitor.update_strip(state),
+                "busy": is_busy(paths),
+                "key": _KEY,
+            }
+            if all(node["state"] == "not made" for node in state["nodes"] or ()):
+                last_cluster = whose_cluster.find_cluster_left_aside(paths)
+                state["way_back"] = last_cluster.how_to_get_back if last_cluster else ""
+            self._send("application/json", json.dumps(state).encode(), OWN_POLICY)
         elif self.path == "/ticket":
             try:
-                self._send(PLAIN, live_incident.ticket(paths).encode(), OWN)
+                self._send(PLAIN, live_incident.fetch_ticket(paths).encode(), OWN_POLICY)
             except HalabError as error:
-                self._send(PLAIN, error.one_line.encode(), OWN, status=503)
+                self._send(PLAIN, error.one_line.encode(), OWN_POLICY, status=503)
         elif self.path == "/":
-            self._live()
+            self._send_picture_page()
         else:
-            self._send(PLAIN, b"There is no such page.\n", OWN, status=404)
+            self._send(PLAIN, b"There is no such page.\n", OWN_POLICY, status=404)
 
     def do_POST(self) -> None:
         """Switch a node's power, at `/power/NODE/on` or `/power/NODE/off`."""
-        status, text = self._power()
-        self._send(PLAIN, text.encode(), OWN, status)
+        status, text = self._switch_power()
+        self._send(PLAIN, text.encode(), OWN_POLICY, status)
 
-    def _power(self) -> tuple[int, str]:
+    def _switch_power(self) -> tuple[int, str]:
+        """Switch a node as the path says, and return the HTTP status and text of the answer."""
         lab = self.server.poller.lab
-        asked = re.fullmatch(r"/power/(?P<node>[\w-]+)/(?P<state>on|off)", self.path)
+        button = re.fullmatch(r"/power/(?P<node>[\w-]+)/(?P<state>on|off)", self.path)
         if not secrets.compare_digest(self.headers.get("X-Halab-Key", "").encode(), _KEY.encode()):
             return 403, "Only the live picture's own buttons can do this."
-        if not asked:
+        if not button:
             return 404, "There is no such button."
         if is_busy(lab.settings.paths):
             return 409, "A check or a reset is running. Try again when it has ended."
         try:
-            node = lab.node(asked["node"])
-            if asked["state"] == "on":
+            node = lab.node(button["node"])
+            if button["state"] == "on":
                 node.start()
             else:
                 node.power_off()
@@ -119,26 +126,26 @@ class PictureHandler(BaseHTTPRequestHandler):
             return 409, error.one_line
         return 200, ""
 
-    def _live(self) -> None:
+    def _send_picture_page(self) -> None:
         """Send the page that draws. Only its own script knows the nonce, so no other one runs."""
         nonce = secrets.token_urlsafe()
-        policy = f"{OWN}; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'"
+        policy = f"{OWN_POLICY}; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'"
         self._send(HTML, render("live.html.j2", nonce=nonce, colours=colours).encode(), policy)
 
-    def _page(self, target: str) -> None:
+    def _send_node_page(self, target: str) -> None:
         """Send what the virtual IP serves at this target, or a page that says why there is none."""
         virtual_ip = str(self.server.poller.lab.virtual_ip)
         try:
-            kind, body = served((virtual_ip, 80), target)
+            content_type, body = fetch_page((virtual_ip, 80), target)
         except (OSError, ValueError, http.client.HTTPException) as error:
             text = render("no_page.html.j2", virtual_ip=virtual_ip, why=error)
-            self._send(HTML, text.encode(), STYLED)
+            self._send(HTML, text.encode(), STYLED_POLICY)
         else:
-            self._send(kind, body, FOREIGN)
+            self._send(content_type, body, NODE_PAGE_POLICY)
 
-    def _send(self, kind: str, body: bytes, policy: str, status: int = 200) -> None:
+    def _send(self, content_type: str, body: bytes, policy: str, status: int = 200) -> None:
         self.send_response(status)
-        self.send_header("Content-Type", kind)
+        self.send_header("Content-Type", content_type)
         self.send_header("Content-Length", str(len(body)))
         self.send_header("Content-Security-Policy", policy)
         self.send_header("X-Content-Type-Options", "nosniff")
@@ -152,7 +159,7 @@ class PictureHandler(BaseHTTPRequestHandler):
         """Log nothing: the page asks every second."""
 
 
-def served(address: tuple[str, int], target: str) -> tuple[str, bytes]:
+def fetch_page(address: tuple[str, int], target: str) -> tuple[str, bytes]:
     """Return the content type and the body of a web server's answer, and nothing else of it.
 
     The target (path and query) is sent as it is; no part of an address is made from it. With
@@ -165,30 +172,30 @@ def served(address: tuple[str, int], target: str) -> tuple[str, bytes]:
     status = answer.readline()
     if not status.startswith(b"HTTP/"):
         raise ValueError(f"the answer is not HTTP: {status[:40]!r}")
-    kind = http.client.parse_headers(answer).get("Content-Type", PLAIN)
-    return kind if SHOWN.fullmatch(kind) else PLAIN, answer.read()
+    content_type = http.client.parse_headers(answer).get("Content-Type", PLAIN)
+    return content_type if ALLOWED_CONTENT_TYPE.fullmatch(content_type) else PLAIN, answer.read()
 
 
 def _exchange(address: tuple[str, int], request: bytes) -> bytes:
-    """Everything that a server sends after this request, until it closes the connection."""
-    limit = seconds(LONGEST)
+    """Send a request, and return all that the server sends until it closes the connection."""
+    limit = seconds(ANSWER_TIMEOUT)
     deadline = time.monotonic() + limit
     answer = bytearray()
     try:
         with socket.create_connection(address, timeout=limit) as connection:
             connection.sendall(request)
-            while len(answer) <= LARGEST:
-                left = deadline - time.monotonic()
-                if left <= 0:
+            while len(answer) <= MAX_ANSWER_BYTES:
+                seconds_left = deadline - time.monotonic()
+                if seconds_left <= 0:
                     raise TimeoutError
-                connection.settimeout(left)
+                connection.settimeout(seconds_left)
                 received = connection.recv(1 << 16)
                 if not received:
                     return bytes(answer)
                 answer += received
     except TimeoutError:
         raise TimeoutError(f"timeout: no complete answer within {limit:g} s") from None
-    raise ValueError(f"the answer has more than {LARGEST} bytes")
+    raise ValueError(f"the answer has more than {MAX_ANSWER_BYTES} bytes")
 
 
 def main() -> None:

@@ -21,13 +21,15 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 #: Seconds that a request waits for the nodes to answer; a poll of a node may take longer than that.
-WAIT = 1.0
+POLL_WAIT = 1.0
 #: Seconds after which an answer is too old to be shown as the present state.
-OLD = 5.0
+MAX_VIEW_AGE = 5.0
 #: What libvirt calls the state of a machine -> what the picture calls it, where the two differ.
-POWER = {"shut off": "off", "absent": "not made"}
+POWER_NAMES = {"shut off": "off", "absent": "not made"}
 #: Where the CIB has the addresses of the agents IPaddr and IPaddr2.
-ADDRESSES = "//primitive[starts-with(@type, 'IPaddr')]/instance_attributes/*[@name='ip']/@value"
+ADDRESSES_XPATH = (
+    "//primitive[starts-with(@type, 'IPaddr')]/instance_attributes/*[@name='ip']/@value"
+)
 
 
 @dataclass(frozen=True)
@@ -51,13 +53,13 @@ class NodeView:
 
 
 #: The view of a node that has not been polled yet.
-NEVER = NodeView(at=float("-inf"))
+NOT_POLLED = NodeView(at=float("-inf"))
 
 
-def observe(node: Node, heard: Callable[[], None] = lambda: None) -> NodeView:
+def observe(node: Node, on_answer: Callable[[], None] = lambda: None) -> NodeView:
     """Observe a node from outside, then ask the node itself.
 
-    A node that does not answer raises nothing. `heard` is called after each of its first answers.
+    A node that does not answer raises nothing. `on_answer` is called after each of its first answers.
     """
     try:
         power = node.state
@@ -71,21 +73,21 @@ def observe(node: Node, heard: Callable[[], None] = lambda: None) -> NodeView:
     configured: tuple[str, ...] = ()
     try:
         members = tuple(corosync.joined(node))
-        heard()
+        on_answer()
         quorate = corosync.quorate(node)
-        heard()
+        on_answer()
         status = pacemaker.status(node)
-        heard()
+        on_answer()
         if status.resources:
-            configured = _configured(pacemaker.cib(node))
+            configured = _find_configured_addresses(pacemaker.cib(node))
     except HalabError:  # no answer, or the cluster does not run there: what is missing stays None
         pass
     return NodeView(power, sight, members, quorate, status, further=further, configured=configured)
 
 
-def _configured(cib: pacemaker.Element) -> tuple[str, ...]:
-    """The IPv4 addresses in a CIB. The observers see no others."""
-    values: Any = cib.xpath(ADDRESSES, smart_strings=False)
+def _find_configured_addresses(cib: pacemaker.Element) -> tuple[str, ...]:
+    """Return the IPv4 addresses in a CIB. The observers see no others."""
+    values: Any = cib.xpath(ADDRESSES_XPATH, smart_strings=False)
     return tuple(value for value in values if ":" not in value)
 
 
@@ -94,26 +96,26 @@ class Poller:
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
-        self._views = {node.name: NEVER for node in lab}
+        self._views = {node.name: NOT_POLLED for node in lab}
         self._polls: dict[str, Future[NodeView]] = {}
-        self._asked = time.monotonic()
-        self._heard: dict[str, float] = {}
+        self._polled_at = time.monotonic()
+        self._answered_at: dict[str, float] = {}
         self._pool = ThreadPoolExecutor(len(lab.nodes))
         self._lock = Lock()
 
-    def now(self) -> dict:
-        """Poll, and return the picture: of nodes slower than `WAIT` from an older view."""
+    def poll(self) -> dict:
+        """Poll all nodes, and return the picture. A node that is too slow keeps its last view."""
         with self._lock:
-            if time.monotonic() - self._asked > OLD:
+            if time.monotonic() - self._polled_at > MAX_VIEW_AGE:
                 # Nobody looked at the picture, so an old view does not mean that a node is silent.
-                self._views = dict.fromkeys(self._views, NEVER)
+                self._views = dict.fromkeys(self._views, NOT_POLLED)
                 self._polls = {name: poll for name, poll in self._polls.items() if not poll.done()}
-            self._asked = time.monotonic()
+            self._polled_at = time.monotonic()
             for node in self.lab:
                 if node.name not in self._polls:
-                    heard = partial(self._hear, node.name)
-                    self._polls[node.name] = self._pool.submit(observe, node, heard)
-            deadline = time.monotonic() + WAIT
+                    on_answer = partial(self._record_answer, node.name)
+                    self._polls[node.name] = self._pool.submit(observe, node, on_answer)
+            deadline = time.monotonic() + POLL_WAIT
             for name, poll in list(self._polls.items()):
                 try:
                     self._views[name] = poll.result(max(deadline - time.monotonic(), 0))
@@ -121,28 +123,34 @@ class Poller:
                     continue
                 del self._polls[name]
             now = time.monotonic()
-            return picture(self.lab, {name: self._view(name, now) for name in self._views}, now)
+            return make_picture(
+                self.lab, {name: self._get_view(name, now) for name in self._views}, now
+            )
 
-    def _view(self, name: str, now: float) -> NodeView:
-        """A node whose long poll gets answers is not silent. But its addresses may have moved."""
+    def _get_view(self, name: str, now: float) -> NodeView:
+        """Return a node's last view. If it is old, forget its addresses, which may have moved.
+
+        Its time is that of the node's last answer, so a node in a long poll does not count as
+        silent.
+        """
         view = self._views[name]
-        if view is NEVER or now - view.at <= OLD:
+        if view is NOT_POLLED or now - view.at <= MAX_VIEW_AGE:
             return view
-        at = max(view.at, self._heard.get(name, view.at))
+        at = max(view.at, self._answered_at.get(name, view.at))
         return replace(view, at=at, sight=Sight.UNKNOWN, further=())
 
-    def _hear(self, name: str) -> None:
-        self._heard[name] = time.monotonic()
+    def _record_answer(self, name: str) -> None:
+        self._answered_at[name] = time.monotonic()
 
 
-def picture(lab: Lab, views: dict[str, NodeView], now: float) -> dict:
-    """Return what the page shows, as JSON: made from the views of the nodes and the monotonic time.
+def make_picture(lab: Lab, views: dict[str, NodeView], now: float) -> dict:
+    """Return the JSON data that the page shows, from the nodes' views at the monotonic time `now`.
 
     `reporter` is the node whose pacemaker speaks for the cluster: one with quorum, if there is one.
     `unobserved` are the nodes of which nobody knows whether they hold the virtual IP.
     """
-    fresh = {name: view for name, view in views.items() if now - view.at <= OLD}
-    reporter, status = _reporter(fresh)
+    fresh = {name: view for name, view in views.items() if now - view.at <= MAX_VIEW_AGE}
+    reporter, status = _choose_reporter(fresh)
     holders, unobserved = [], []
     for name in views:
         sight = fresh[name].sight if name in fresh else Sight.UNKNOWN
@@ -150,7 +158,9 @@ def picture(lab: Lab, views: dict[str, NodeView], now: float) -> dict:
             holders.append(name)
         elif sight is Sight.UNKNOWN:
             unobserved.append(name)
-    nodes = [_node(node, views[node.name], fresh.get(node.name), status, now) for node in lab]
+    nodes = [
+        _describe_node(node, views[node.name], fresh.get(node.name), status, now) for node in lab
+    ]
     return {
         "lab": lab.settings.name,
         "bridge": f"{lab.settings.bridge}  {lab.settings.subnet}",
@@ -159,26 +169,29 @@ def picture(lab: Lab, views: dict[str, NodeView], now: float) -> dict:
         "unobserved": unobserved,
         "reporter": reporter,
         "nodes": nodes,
-        "addresses": _addresses(lab, fresh),
-        **_cluster(status, fresh),
+        "addresses": _find_address_holders(lab, fresh),
+        **_describe_cluster(status, fresh),
     }
 
 
-def _addresses(lab: Lab, views: dict[str, NodeView]) -> dict[str, list[str]]:
-    """Address -> its holders, for each address at which the cluster serves or should serve.
+def _find_address_holders(lab: Lab, views: dict[str, NodeView]) -> dict[str, list[str]]:
+    """Map each address at which the cluster serves, or should serve, to the nodes that hold it.
 
-    Programs besides pacemaker may hold one. But one in another network is a node's further link.
+    That includes addresses from programs besides pacemaker. One in another network is left out,
+    because it belongs to a node's further link.
     """
-    found: dict[str, list[str]] = {one: [] for view in views.values() for one in view.configured}
+    holders: dict[str, list[str]] = {
+        address: [] for view in views.values() for address in view.configured
+    }
     for name, view in views.items():
         virtual = [str(lab.virtual_ip)] if view.sight is Sight.HELD else []
         for address in (*virtual, *view.further):
-            if address in found or ip_address(address) in lab.settings.subnet:
-                found.setdefault(address, []).append(name)
-    return dict(sorted(found.items()))
+            if address in holders or ip_address(address) in lab.settings.subnet:
+                holders.setdefault(address, []).append(name)
+    return dict(sorted(holders.items()))
 
 
-def _cluster(status: Status | None, views: dict[str, NodeView]) -> dict:
+def _describe_cluster(status: Status | None, views: dict[str, NodeView]) -> dict:
     """What the reporter says about the cluster. Without one, corosync still knows of quorum."""
     if status is None:
         answers = {view.quorate for view in views.values()} - {None}
@@ -194,7 +207,7 @@ def _cluster(status: Status | None, views: dict[str, NodeView]) -> dict:
     }
 
 
-def _reporter(views: dict[str, NodeView]) -> tuple[str | None, Status | None]:
+def _choose_reporter(views: dict[str, NodeView]) -> tuple[str | None, Status | None]:
     """The node that speaks for the cluster: the first with quorum, else the first."""
     first = None
     for name, view in views.items():
@@ -206,23 +219,23 @@ def _reporter(views: dict[str, NodeView]) -> tuple[str | None, Status | None]:
     return first or (None, None)
 
 
-def _node(
-    node: Node, last: NodeView, fresh: NodeView | None, status: Status | None, now: float
+def _describe_node(
+    node: Node, last_view: NodeView, fresh_view: NodeView | None, status: Status | None, now: float
 ) -> dict:
-    """One node of the picture; `silent` is for how many seconds it has not answered."""
-    view = fresh or NodeView()
+    """Return the picture's data on a node. `silent` is for how many seconds it has not answered."""
+    view = fresh_view or NodeView()
     silent = None
-    if not fresh and last.at > NEVER.at:
-        silent = round(now - last.at)
+    if not fresh_view and last_view.at > NOT_POLLED.at:
+        silent = round(now - last_view.at)
     resources = []
     if status:
-        here = [name for name, nodes in status.resources.items() if node.name in nodes]
-        resources = [status.format_label(name, node.name) for name in here]
+        local_resources = [name for name, nodes in status.resources.items() if node.name in nodes]
+        resources = [status.format_label(name, node.name) for name in local_resources]
     return {
         "name": node.name,
         "address": str(node.address),
         "power": view.power,
-        "state": _state(node, view, status),
+        "state": _name_state(node, view, status),
         "sight": view.sight,
         "dc": bool(status and status.dc == node.name and view.status),
         "members": view.members,
@@ -234,10 +247,10 @@ def _node(
     }
 
 
-def _state(node: Node, view: NodeView, status: Status | None) -> str:
-    """Power first, then what the node itself says, then what the cluster says about it."""
+def _name_state(node: Node, view: NodeView, status: Status | None) -> str:
+    """Return a node's state, judged by its power, then by its own word, then by the cluster's."""
     if view.power != "running":
-        return POWER.get(view.power, view.power)
+        return POWER_NAMES.get(view.power, view.power)
     if view.members is None:
         return "no answer"
     if view.status is None:

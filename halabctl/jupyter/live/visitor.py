@@ -16,7 +16,7 @@ SAMPLE_LIFETIME = 3
 
 
 class Visitor:
-    """Asks only while somebody looks at a cluster with a service, and never during a check."""
+    """Requests the page while somebody watches a cluster with a service, but not during a check."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
@@ -25,8 +25,12 @@ class Visitor:
         self._wanted_until = 0.0
         self._has_service = False
 
-    def strip(self, picture: dict) -> list[str | None]:
-        """The answer in each of the last seconds, the oldest first; None without a request."""
+    def update_strip(self, picture: dict) -> list[str | None]:
+        """Keep the requests going for a watcher, and return who answered in each recent second.
+
+        The oldest second comes first. An entry is "" if the request failed, and None if there was
+        none.
+        """
         now = time.monotonic()
         if picture["reporter"]:  # an address by itself serves no page
             self._has_service = len(picture["resources"]) > len(picture["addresses"])
@@ -35,15 +39,15 @@ class Visitor:
             self.samples.clear()
         elif picture["virtual_ip"] in picture["addresses"]:
             self._wanted_until = now + SPAN
-        found: list[str | None] = [None] * SPAN
+        answers: list[str | None] = [None] * SPAN
         for at, node in list(self.samples):
             second = SPAN - 1 - int(now - at)
             for slot in range(max(second, 0), min(second + SAMPLE_LIFETIME, SPAN)):
-                found[slot] = node
-        return found
+                answers[slot] = node
+        return answers
 
     def run(self) -> None:
-        """Ask for ever."""
+        """Send a request each second while one is wanted. This never returns."""
         never = threading.Event()
         while True:
             begun = time.monotonic()
@@ -53,7 +57,7 @@ class Visitor:
             never.wait(max(begun + 1 - time.monotonic(), 0))
 
     def _may_ask(self) -> bool:
-        """Without the bridge, a request would leave the lab host by its default route."""
+        """Tell whether a request is harmless. Without the bridge, it would leave the lab host."""
         settings = self.lab.settings
         connected = settings.bridge in [name for _, name in socket.if_nameindex()]
         return (connected or not settings.capabilities.owns_network) and not is_busy(settings.paths)

@@ -14,7 +14,7 @@ from halabctl.classroom.hand_ins import search
 from halabctl.classroom.records.results import Results
 from halabctl.cli import class_commands
 from halabctl.editions import student_edition
-from halabctl.jupyter.jupyterlab import lay_out
+from halabctl.jupyter.jupyterlab import fill_student_folder
 from tests.jobs import job_of
 from tests.released import unpack, without_our_lines
 from tests.unit.halabctl.cli.invoke import halab
@@ -33,7 +33,7 @@ def test_work_keeps_every_answer_and_note_in_an_update(settings, tmp_path):
     work = unpack("work-3b76499", tmp_path / "work")
     solved = {path: path.read_bytes() for path in work.glob("0[1-7]-*.ipynb")}
     assert sum(len(answers(json.loads(old))) for old in solved.values()) == 70
-    lay_out(settings, work, BASE, "student")
+    fill_student_folder(settings, work, BASE, "student")
     after = notebooks(work)
     for path, old in solved.items():
         assert old in after.values(), path.name
@@ -45,7 +45,7 @@ def test_work_keeps_every_answer_and_note_in_an_update(settings, tmp_path):
     for chapter in chapters.names():
         updated = nbformat.read(work / f"{chapter}.ipynb", 4)
         assert updated.metadata.halab.version == student_edition.SERIES
-    lay_out(settings, work, BASE, "student")
+    fill_student_folder(settings, work, BASE, "student")
     assert notebooks(work) == after
 
 

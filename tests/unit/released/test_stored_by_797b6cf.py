@@ -26,7 +26,7 @@ from halabctl.classroom.hand_ins import search
 from halabctl.classroom.records.results import Results
 from halabctl.cli import class_commands, lab_commands
 from halabctl.editions import student_edition
-from halabctl.jupyter.jupyterlab import lay_out
+from halabctl.jupyter.jupyterlab import fill_student_folder
 from halabctl.migrations import labs
 from halabctl.root_side.broker import cluster_keeper
 from tests.jobs import job_of
@@ -80,7 +80,7 @@ def test_work_keeps_every_answer_and_every_older_copy_in_the_next_update(
     monkeypatch.setattr(student_edition, "read", corrected)
     work = unpack("work-797b6cf", tmp_path / "work")
     before = notebooks(work)
-    lay_out(settings, work, BASE, "student")
+    fill_student_folder(settings, work, BASE, "student")
     after = notebooks(work)
     replaced = [name.name[:2] for name in before if before[name] not in after.values()]
     assert sorted(replaced) == ["08", "09", "11", "12", "13"]  # nobody has touched these
@@ -97,7 +97,7 @@ def test_work_keeps_every_answer_and_every_older_copy_in_the_next_update(
         newest = nbformat.read(offer if offer.exists() else work / f"{chapter}.ipynb", 4)
         assert "A correction." in [cell.source for cell in newest.cells], chapter
         assert newest.metadata.halab.version == student_edition.SERIES
-    lay_out(settings, work, BASE, "student")
+    fill_student_folder(settings, work, BASE, "student")
     assert notebooks(work) == after
 
 

@@ -14,7 +14,7 @@ from halabctl.classroom.hand_ins.copies import make_copy
 from halabctl.classroom.records import term_results
 from halabctl.classroom.records.results import Results
 from halabctl.editions import student_edition, work_copies
-from halabctl.jupyter.jupyterlab import WELCOME, lay_out
+from halabctl.jupyter.jupyterlab import WELCOME, fill_student_folder
 from tests.jobs import job_of
 from tests.released import DATA, unpack, without_our_lines
 
@@ -40,7 +40,7 @@ def test_the_first_chapter_keeps_every_answer_in_an_update(release, tmp_path):
 @pytest.mark.parametrize("release", ["0.1", "0.2"])
 def test_work_keeps_every_answer_and_gets_the_present_text(release, settings, tmp_path):
     work, before = (unpack(f"work-{release}", tmp_path / name) for name in ("work", "before"))
-    lay_out(settings, work, BASE, "student")
+    fill_student_folder(settings, work, BASE, "student")
     # Answers in Python stay in their chapter, beside the new one.
     copies_before = {path.name: path.read_bytes() for path in sorted(before.glob("0*.ipynb"))}
     stayed = [name[:2] for name, old in copies_before.items() if (work / name).read_bytes() == old]
@@ -61,7 +61,7 @@ def test_work_keeps_every_answer_and_gets_the_present_text(release, settings, tm
         assert kept.read_bytes() == (before / kept.name).read_bytes()
         assert f"`{release}/{kept.name}`" in welcome
     updated = {path: path.read_bytes() for path in work.rglob("*.ipynb")}
-    lay_out(settings, work, BASE, "student")
+    fill_student_folder(settings, work, BASE, "student")
     assert {path: path.read_bytes() for path in work.rglob("*.ipynb")} == updated
 
 

@@ -88,7 +88,7 @@ def test_uninstall_never_removes_files_behind_a_mount(
     monkeypatch.setattr(
         file_trees.subprocess, "run", lambda argv, **_: subprocess.CompletedProcess(argv, 32)
     )
-    monkeypatch.setattr(uninstalling, "size", lambda path: "0")
+    monkeypatch.setattr(uninstalling, "measure_size", lambda path: "0")
     result = halab("uninstall", "--yes")
     assert result.exit_code == 3
     assert f"{mounted} is still mounted" in result.output
@@ -118,4 +118,4 @@ def test_a_damaged_record_of_a_lab_does_not_stop_uninstall(made: Settings) -> No
 def test_uninstall_takes_no_answer_for_a_no(made: Settings) -> None:
     result = halab("uninstall")
     assert result.exit_code == 2 and "add --yes" in result.output
-    assert uninstalling.files(made)
+    assert uninstalling.find_cache_files(made)

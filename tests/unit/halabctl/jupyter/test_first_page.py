@@ -170,7 +170,7 @@ def test_a_teachers_chapters_stand_apart(tmp_path, monkeypatch):
 
 @pytest.mark.usefixtures("three_chapters")
 def test_only_the_overview_is_rewritten_and_only_after_a_change(overview, settings, tmp_path):
-    jupyterlab.lay_out(settings, tmp_path, "/user/anna", "student")
+    jupyterlab.fill_student_folder(settings, tmp_path, "/user/anna", "student")
     copy = tmp_path / "01-environment.ipynb"
     copy.write_text(copy.read_text().replace(chapters.MISSING, "true"))
     overview.page.write_text(overview.page.read_text() + "A note of my own.")
@@ -181,7 +181,7 @@ def test_only_the_overview_is_rewritten_and_only_after_a_change(overview, settin
     overview.refresh()
     page = overview.page.read_text()
     assert "✔ 16 of 16" in page and "(/user/anna/cluster/)" in page
-    assert page.endswith("A note of my own.") and page.count("Part one") == 1
+    assert page.endswith("A note of my own.") and page.update_rows("Part one") == 1
 
 
 def test_a_begun_chapter_counts_its_solved_exercises(overview):
@@ -233,7 +233,7 @@ def test_the_link_leads_to_the_bookmark(overview):
 @pytest.mark.parametrize("note", ["", "my note\n"])
 @pytest.mark.usefixtures("three_chapters")
 def test_only_a_note_inside_the_overview_gets_a_copy(overview, settings, tmp_path, note):
-    jupyterlab.lay_out(settings, tmp_path, "", "student")
+    jupyterlab.fill_student_folder(settings, tmp_path, "", "student")
     overview.refresh()
     end = "<!-- end of the overview -->"
     overview.page.write_text(mine := overview.page.read_text().replace(end, note + end))
@@ -242,7 +242,7 @@ def test_only_a_note_inside_the_overview_gets_a_copy(overview, settings, tmp_pat
     for points in (3, 16):
         grade(overview, chapters.names()[0], points, 16)
         overview.refresh()
-    jupyterlab.lay_out(settings, tmp_path, "/user/anna", "student")
+    jupyterlab.fill_student_folder(settings, tmp_path, "/user/anna", "student")
     kept = [path.read_text() for path in tmp_path.glob("*-old-*")]
     assert kept == ([mine] if note else [])
 

@@ -32,7 +32,7 @@ def no_copies(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_chapters_are_copied_without_outputs(
     tmp_path: Path, settings: Settings, edition: str
 ) -> None:
-    jupyterlab.lay_out(settings, tmp_path, BASE, edition)
+    jupyterlab.fill_student_folder(settings, tmp_path, BASE, edition)
     for path in tmp_path.glob("*.ipynb"):
         code = [c for c in nbformat.read(path, as_version=4).cells if c.cell_type == "code"]
         assert not [c for c in code if c.outputs or c.execution_count]
@@ -45,7 +45,7 @@ def test_chapters_are_copied_without_outputs(
 
 @pytest.mark.usefixtures("no_copies")
 def test_the_pages_that_the_chapters_link_to_are_copied(tmp_path: Path, settings: Settings) -> None:
-    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    jupyterlab.fill_student_folder(settings, tmp_path, BASE, "student")
     assert {path.name for path in NOTEBOOKS.glob("*.md")} < {
         path.name for path in tmp_path.glob("*.md")
     }
@@ -65,17 +65,17 @@ def test_a_strangers_folder_is_refused(tmp_path: Path, theirs: str) -> None:
     (tmp_path / "work" / ".jupyter").mkdir(parents=True)
     os.chown(tmp_path / theirs, 12345, 12345)
     with pytest.raises(UsageError, match=r"notebooks: .* belongs to user 12345"):
-        jupyterlab.own_folder(tmp_path / "work")
+        jupyterlab.make_server_folder(tmp_path / "work")
 
 
 def test_chapters_are_copied_once_and_a_students_work_stays(
     tmp_path: Path, settings: Settings
 ) -> None:
-    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    jupyterlab.fill_student_folder(settings, tmp_path, BASE, "student")
     assert sorted(p.stem for p in tmp_path.glob("[0-9]*.ipynb")) == chapters.names()[:3]
     mine = tmp_path / f"{chapters.names()[0]}.ipynb"
     mine.write_text("mine")
-    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    jupyterlab.fill_student_folder(settings, tmp_path, BASE, "student")
     assert mine.read_text() == "mine"
 
 
@@ -87,11 +87,11 @@ def test_chapters_are_copied_once_and_a_students_work_stays(
 def test_links_name_no_host_and_no_port(
     tmp_path: Path, settings: Settings, base: str, prefix: str
 ) -> None:
-    jupyterlab.lay_out(settings, tmp_path, base, "student")
+    jupyterlab.fill_student_folder(settings, tmp_path, base, "student")
     page = (tmp_path / jupyterlab.WELCOME).read_text()
     assert f"]({prefix}/cluster/)" in page and f"]({prefix}/cluster/page/)" in page
     for _ in range(2):  # the second start finds the file of the first one
-        jupyterlab.arrange(tmp_path / "workspace", base)
+        jupyterlab.write_workspace(tmp_path / "workspace", base)
         assert f'"url": "{prefix}/cluster/"' in (tmp_path / "workspace").read_text()
 
 
@@ -113,13 +113,13 @@ def test_the_first_page_has_the_points_of_this_lab_only(
         report.save(runs / "checks" / lab / "02-corosync.json")
     (runs / "checks" / settings.name / "03-pacemaker.json").write_text("of an older halab")
     nbformat.write(solved("02-corosync"), tmp_path / "02-corosync.ipynb")
-    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    jupyterlab.fill_student_folder(settings, tmp_path, BASE, "student")
     page = (tmp_path / jupyterlab.WELCOME).read_text()
     assert page.count(" of 2 |") == page.count("| ✔ 1 of 2 |") == 1
 
 
 def test_graded_cells_stay_locked_in_a_students_copy(tmp_path: Path, settings: Settings) -> None:
-    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    jupyterlab.fill_student_folder(settings, tmp_path, BASE, "student")
     for path in tmp_path.glob("[0-9]*.ipynb"):
         last = [c for c in nbformat.read(path, as_version=4).cells if c.cell_type == "code"][-1]
         assert (last.metadata.deletable, last.metadata.editable) == (False, False)
@@ -141,7 +141,7 @@ def test_jupyter_proxies_to_no_host_and_its_kernels_listen_on_no_port(
 def test_a_students_arrangement_loses_the_old_address(tmp_path: Path, old: str) -> None:
     path = tmp_path / "workspace"
     path.write_text(json.dumps({"url": f"{old}/cluster/", "path": "my/cluster/"}))
-    jupyterlab.arrange(path, BASE)
+    jupyterlab.write_workspace(path, BASE)
     assert json.loads(path.read_text()) == {"url": "/cluster/", "path": "my/cluster/"}
 
 
@@ -149,17 +149,17 @@ def test_a_second_jupyterlab_of_a_folder_says_where_the_first_is(tmp_path: Path)
     lock = tmp_path / "lock"
     child = os.fork()
     if not child:
-        jupyterlab._only_one(lock, "http://first")
+        jupyterlab._lock_folder(lock, "http://first")
         Path(tmp_path / "held").touch()
         signal.pause()
     try:
         eventually((tmp_path / "held").exists, within=5)
         with pytest.raises(UsageError, match="http://first"):
-            jupyterlab._only_one(lock, "http://second")
+            jupyterlab._lock_folder(lock, "http://second")
     finally:
         os.kill(child, 9)
         os.waitpid(child, 0)
-    jupyterlab._only_one(lock, "http://second")
+    jupyterlab._lock_folder(lock, "http://second")
     assert lock.read_text() == "http://second"
 
 
@@ -167,7 +167,7 @@ def test_a_second_jupyterlab_of_a_folder_says_where_the_first_is(tmp_path: Path)
 def test_a_damaged_arrangement_is_written_anew(tmp_path: Path, content: bytes) -> None:
     path = tmp_path / "workspace"
     path.write_bytes(content)
-    jupyterlab.arrange(path, BASE)
+    jupyterlab.write_workspace(path, BASE)
     assert "layout-restorer:data" in json.loads(path.read_text())["data"]
 
 
@@ -179,7 +179,7 @@ def copies(folder: Path) -> list[str]:
 @pytest.mark.usefixtures("no_copies")
 def test_notes_in_a_page_stay_or_get_one_named_copy(tmp_path, settings, monkeypatch, name):
     def start() -> None:
-        jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+        jupyterlab.fill_student_folder(settings, tmp_path, BASE, "student")
 
     start()
     page = tmp_path / name
@@ -203,7 +203,7 @@ def test_an_update_keeps_no_copy_of_an_untouched_page(tmp_path, settings, releas
         notebook.unlink()
     for page in folder.glob("*.md"):
         page.write_text(page.read_text().replace("](/cluster/", "](/user/ada/cluster/") + note)
-    jupyterlab.lay_out(settings, folder, BASE, "student")
+    jupyterlab.fill_student_folder(settings, folder, BASE, "student")
     assert len(copies(folder)) == (4 if note else 0)
     assert (folder / "map.md").read_text() == (NOTEBOOKS / "map.md").read_text()
 
@@ -214,6 +214,6 @@ def test_a_folder_of_an_earlier_release_keeps_its_notes_and_is_repaired(tmp_path
     (tmp_path / "map.md").write_text((NOTEBOOKS / "map.md").read_text())
     for name in ("glossary.md", "hand-in.ipynb"):  # as a full disk has left them
         (tmp_path / name).touch()
-    jupyterlab.lay_out(settings, tmp_path, BASE, "student")
+    jupyterlab.fill_student_folder(settings, tmp_path, BASE, "student")
     assert copies(tmp_path) == ["my note"]
     assert "halab submit" in (tmp_path / "hand-in.ipynb").read_text()

@@ -28,10 +28,10 @@ def test_without_a_requested_port_any_free_one_of_localhost_is_used(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
-        monkeypatch.setattr(proxy, "PORT", taken.getsockname()[1])
+        monkeypatch.setattr(proxy, "DEFAULT_PORT", taken.getsockname()[1])
         with proxy._listen(proxy.LOCALHOST, None) as free:
             host, port = free.getsockname()
-            assert host == "127.0.0.1" and port not in (0, proxy.PORT)
+            assert host == "127.0.0.1" and port not in (0, proxy.DEFAULT_PORT)
 
 
 def test_an_address_of_another_machine_is_refused() -> None:
@@ -72,7 +72,7 @@ def test_the_browser_reaches_no_socket_of_another_user(tmp_path: Path, ours: boo
 SHORT_LIVED = f"""
 import socket, sys
 sockets = sys.argv[-3]
-open(sockets + "/{proxy.PAGE}", "w").write("{PAGE}0f")
+open(sockets + "/{proxy.ADDRESS_FILE}", "w").write("{PAGE}0f")
 server = socket.socket(socket.AF_UNIX)
 server.bind(sockets + "/{proxy.SOCKET}")
 server.listen()
@@ -99,7 +99,7 @@ def test_when_jupyterlab_has_failed_the_browser_gets_an_explanation(tmp_path: Pa
         ended = asyncio.Event()
 
         def ready() -> None:
-            assert proxy.answers(tmp_path / proxy.SOCKET)
+            assert proxy.is_listening(tmp_path / proxy.SOCKET)
 
         with socket.create_server(("127.0.0.1", 0)) as listener:
             serving = asyncio.create_task(server.serve(listener, ready, ended.set))
@@ -136,7 +136,7 @@ def test_the_terminal_says_that_the_lab_has_ended_and_waits_for_ctrl_c(
         lines.append(text)
         if "is open at" in text:
             (sockets,) = tmp_path.glob("*/")
-            assert proxy.answers(sockets / proxy.SOCKET)
+            assert proxy.is_listening(sockets / proxy.SOCKET)
         if "has ended" in text:
             os.kill(os.getpid(), signal.SIGINT)
 
@@ -153,14 +153,14 @@ def test_the_next_command_takes_the_port_of_the_explanation(tmp_path, monkeypatc
     monkeypatch.setattr(proxy.container, "ends_with_us", lambda: False)
     with socket.create_server((proxy.LOCALHOST, 0)) as free:
         port = free.getsockname()[1]
-    monkeypatch.setattr(proxy, "PORT", port)
+    monkeypatch.setattr(proxy, "DEFAULT_PORT", port)
     ended, lines, codes = threading.Event(), [], []
 
     def line(text):
         lines.append(text)
         if "is open at" in text:
             (sockets,) = tmp_path.glob("*/")
-            assert proxy.answers(sockets / proxy.SOCKET)
+            assert proxy.is_listening(sockets / proxy.SOCKET)
         if "has ended" in text:
             monkeypatch.setattr(proxy, "is_held", lambda lock: True)  # by the next JupyterLab
             ended.set()

@@ -18,7 +18,7 @@ from tests.unit.halab.core.test_inventory import machine
 
 # -- the packages ---------------------------------------------------------------------------------
 
-PAIRS = [(name, row.name) for row in programs.packages() for name in row.programs]
+PAIRS = [(name, row.name) for row in programs.read_packages() for name in row.programs]
 
 
 def _paths(program: str) -> list[str]:
@@ -98,7 +98,7 @@ def project(tmp_path: Path) -> Path:
 
 
 def packages_for(*needs: str) -> list[str]:
-    return [row.name for row in programs.packages() if row.needed_by in needs]
+    return [row.name for row in programs.read_packages() if row.needed_by in needs]
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,7 @@ def packages_for(*needs: str) -> list[str]:
 def test_the_settings_decide_which_packages_a_lab_needs(monkeypatch, setting, needed_by):
     for name, value in setting.items():
         monkeypatch.setenv(name, value)
-    needed = machine_commands._list_packages(*programs.groups(load()))
+    needed = machine_commands._list_packages(*programs.list_groups(load()))
     assert needed == packages_for("always", "nodes", *needed_by.split())
 
 
@@ -131,8 +131,10 @@ def test_setup_installs_the_listed_packages(project: Path) -> None:
 
 def test_every_row_names_a_known_need() -> None:
     known = {"setup", "system", *doctor.NEEDED_BY}
-    assert {row.needed_by for row in programs.packages()} == known
-    assert {row.needed_by for row in programs.packages() if row.programs} == set(doctor.NEEDED_BY)
+    assert {row.needed_by for row in programs.read_packages()} == known
+    assert {row.needed_by for row in programs.read_packages() if row.programs} == set(
+        doctor.NEEDED_BY
+    )
 
 
 def test_doctor_names_missing_programs_and_their_packages(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -149,7 +151,7 @@ def test_doctor_names_missing_programs_and_their_packages(monkeypatch: pytest.Mo
     assert finding().fix == "halab setup (or: apt-get install curl iproute2)"
     missing.clear()
     assert finding().ok
-    assert set(finding().seen.split(", ")) == set(programs.needed_by("always"))
+    assert set(finding().seen.split(", ")) == set(programs.find_needed_programs("always"))
 
 
 def test_doctor_asks_for_no_programs_that_make_nodes_where_the_machines_exist() -> None:

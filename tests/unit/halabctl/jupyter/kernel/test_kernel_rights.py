@@ -110,7 +110,7 @@ def test_the_service_outlasts_a_long_kernel_and_ends_when_idle(tmp_path, monkeyp
         run.enter_context(Client(path)._connect()).sendall(b'{"verb": "kernel"}\n')
 
         def lab_runs():
-            clock[0] += relay.IDLE / 2
+            clock[0] += relay.IDLE_TIMEOUT / 2
             if (number := next(rounds)) == 4:
                 run.close()
             assert number < 100, "it never ends"
@@ -123,7 +123,7 @@ def test_the_service_outlasts_a_long_kernel_and_ends_when_idle(tmp_path, monkeyp
 @pytest.mark.parametrize("page", ["security", "terminal"])
 def test_the_manual_says_when_the_service_ends(page):
     text = " ".join((ROOT / f"docs/{page}.md").read_text().split())
-    assert f"has run for {relay.IDLE // 60} minutes" in text
+    assert f"has run for {relay.IDLE_TIMEOUT // 60} minutes" in text
 
 
 def test_no_documented_client_outside_the_lab_uses_a_path_that_notebooks_can_write():

@@ -291,25 +291,25 @@ def test_everything_but_html_is_shown_as_plain_text(
 
 def test_an_answer_without_a_type_is_text(site: Site) -> None:
     site.answer = b"HTTP/1.0 200 OK\r\n\r\n<script>"
-    assert live_picture.served(VIRTUAL_IP, "/") == (live_picture.PLAIN, b"<script>")
+    assert live_picture.fetch_page(VIRTUAL_IP, "/") == (live_picture.PLAIN, b"<script>")
 
 
 def test_an_endless_answer_is_cut_off_by_its_size(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(live_picture, "LONGEST", 60)
+    monkeypatch.setattr(live_picture, "ANSWER_TIMEOUT", 60)
     site.endless = b"x" * 4096
     with pytest.raises(ValueError, match="more than 1048576 bytes"):
-        live_picture.served(VIRTUAL_IP, "/")
+        live_picture.fetch_page(VIRTUAL_IP, "/")
 
 
 def test_a_slow_answer_is_cut_off_by_its_time(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """Every byte comes long before a limit for one byte would pass."""
-    monkeypatch.setattr(live_picture, "LONGEST", 0.2)
-    monkeypatch.setattr(live_picture, "LARGEST", float("inf"))
+    monkeypatch.setattr(live_picture, "ANSWER_TIMEOUT", 0.2)
+    monkeypatch.setattr(live_picture, "MAX_ANSWER_BYTES", float("inf"))
     site.endless = b"x"
     with pytest.raises(TimeoutError, match="no complete answer within 0"):
-        live_picture.served(VIRTUAL_IP, "/")
+        live_picture.fetch_page(VIRTUAL_IP, "/")
 
 
 def test_a_page_explains_that_an_answer_is_not_http(page: httpx.Client, site: Site) -> None:

@@ -13,7 +13,7 @@ from halab.cluster.pacemaker import Status, parse, parse_status
 from halab.core.settings import Settings
 from halab.lab.lab import Lab
 from halabctl.jupyter.live import live_state
-from halabctl.jupyter.live.live_state import OLD, NodeView, picture
+from halabctl.jupyter.live.live_state import MAX_VIEW_AGE, NodeView, make_picture
 
 NAMES = ("pacemaker01", "pacemaker02", "pacemaker03")
 VIEW = Status("pacemaker02", True, NAMES, (), (), {"ClusterIP": ("pacemaker02",)}, (), (), ())
@@ -28,7 +28,7 @@ def lab(settings: Settings) -> Lab:
 
 def seen(lab: Lab, now: float = NOW, **changed: NodeView) -> dict:
     views = {name: GOOD for name in NAMES} | {"pacemaker02": replace(GOOD, sight=Sight.HELD)}
-    return picture(lab, views | changed, now)
+    return make_picture(lab, views | changed, now)
 
 
 def states(shown: dict) -> list[str]:
@@ -92,7 +92,7 @@ def test_the_view_with_quorum_speaks_for_the_cluster(lab: Lab) -> None:
 
 
 def test_an_old_view_counts_as_unknown(lab: Lab) -> None:
-    shown = seen(lab, now=OLD + 1)
+    shown = seen(lab, now=MAX_VIEW_AGE + 1)
     assert states(shown) == ["unknown"] * 3
     assert (shown["quorum"], shown["dc"], shown["holders"], shown["unobserved"]) == (
         None,
@@ -100,11 +100,11 @@ def test_an_old_view_counts_as_unknown(lab: Lab) -> None:
         [],
         list(NAMES),
     )
-    assert [node["silent"] for node in shown["nodes"]] == [OLD + 1] * 3
+    assert [node["silent"] for node in shown["nodes"]] == [MAX_VIEW_AGE + 1] * 3
 
 
 def test_before_the_first_poll_everything_is_unknown(lab: Lab) -> None:
-    shown = picture(lab, {name: NodeView(at=float("-inf")) for name in NAMES}, NOW)
+    shown = make_picture(lab, {name: NodeView(at=float("-inf")) for name in NAMES}, NOW)
     assert (shown["quorum"], shown["unobserved"]) == (None, list(NAMES))
     assert {node["sight"] for node in shown["nodes"]} == {Sight.UNKNOWN}
     assert {node["silent"] for node in shown["nodes"]} == {None}
@@ -128,12 +128,12 @@ def test_a_node_that_hangs_does_not_delay_the_others(
         return NodeView("shut off", Sight.NOT_HELD)
 
     monkeypatch.setattr(live_state, "observe", slow)
-    monkeypatch.setattr(live_state, "WAIT", 0.2)
+    monkeypatch.setattr(live_state, "POLL_WAIT", 0.2)
     poller = live_state.Poller(lab)
-    assert states(poller.now()) == ["unknown", "off", "off"]
+    assert states(poller.poll()) == ["unknown", "off", "off"]
     freed.set()
-    monkeypatch.setattr(live_state, "WAIT", 30)
-    assert states(poller.now()) == ["off", "off", "off"]
+    monkeypatch.setattr(live_state, "POLL_WAIT", 30)
+    assert states(poller.poll()) == ["off", "off", "off"]
 
 
 def test_it_shows_roles_and_further_addresses(lab):
@@ -160,11 +160,13 @@ def test_the_addresses_are_those_that_are_configured_or_held_in_the_labs_network
 
 def test_the_configured_addresses_come_from_the_cib(captured):
     cib = parse(captured("cib.xml"), "cib")
-    assert live_state._configured(cib) == ("192.168.100.100",)
+    assert live_state._find_configured_addresses(cib) == ("192.168.100.100",)
     draw, (address,) = random.Random(1), cib.xpath("//primitive[@type='IPaddr2']")
     for _ in range(20):  # also in groups and clones, and without IPv6
         parent = etree.SubElement(address.getparent(), draw.choice(("group", "clone")))
         parent.append(address)
         value = draw.choice((f"10.0.0.{draw.randrange(256)}", "fd00::1", "a typing mistake"))
         address.find(".//nvpair[@name='ip']").set("value", value)
-        assert live_state._configured(cib) == (() if value == "fd00::1" else (value,))
+        assert live_state._find_configured_addresses(cib) == (
+            () if value == "fd00::1" else (value,)
+        )

@@ -5,7 +5,7 @@ import pytest
 from halab.core import manifests
 from halab.core.settings import load
 from halab.lab.engines.domains import TRANSLATION_CACHE_MIB
-from halabctl.machine.doctor import OVERHEAD
+from halabctl.machine.doctor import QEMU_OVERHEAD_MIB
 from halabctl.root_side.isolation.limits import compute_limits
 
 GIB = 2**30
@@ -28,6 +28,8 @@ def test_the_limits_follow_engine_nodes_and_memory(settings, memory, processes):
 
 def test_chapter_15_has_room_for_full_emulated_machines_and_the_notebooks():
     settings = load(**manifests.read_all()["15-storage"].settings)
-    machines = settings.nodes * (settings.memory + OVERHEAD + TRANSLATION_CACHE_MIB) * 2**20
+    machines = (
+        settings.nodes * (settings.memory + QEMU_OVERHEAD_MIB + TRANSLATION_CACHE_MIB) * 2**20
+    )
     assert settings.capabilities.boots_kernel
     assert compute_limits(settings).memory >= machines + 2 * GIB
