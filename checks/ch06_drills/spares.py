@@ -96,7 +96,7 @@ def await_return(node: Node, peer: Node) -> str:
     except DeadlinePassed as passed:
         if node.state != "running":
             raise
-        return f"did not come back: it does not answer SSH; {passed.seen}"
+        return f"did not come back: it does not answer SSH; {passed.seen_in_words}"
     try:
         obstacle = eventually(
             lambda: _find_obstacle(node, peer),

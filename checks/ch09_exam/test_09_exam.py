@@ -352,11 +352,12 @@ def test_preferred(lab: Lab, spec: Specification, cib: Element) -> None:
         # Of several Apaches, the one with the address serves. Item 5 finds the others.
         serves = (spec.web_resource, "start", holder) in start.operations
         possible_places.add(holder if serves else places.get(spec.web_resource))
-    others = " or ".join(sorted(name or "no node" for name in possible_places - {spec.preferred}))
+    names = sorted(place or "no node" for place in possible_places)
+    others = " or ".join(name for name in names if name != spec.preferred)
     require(
         possible_places == {spec.preferred},
         expected=f"the scheduler prefers {spec.preferred}",
-        observed=f"it would start the site on {' or '.join(sorted(map(str, possible_places)))}",
+        observed=f"it would start the site on {' or '.join(names)}",
         command="crm_simulate -sL",
         says=lambda: (
             f"When all nodes start together, the site could run on {others} "

@@ -98,16 +98,21 @@ def _settings(cib: Element, *names: str) -> str:
         if one.get("name") in names:
             owners = [above.get("id") for above in one.iterancestors("primitive", "group")]
             where = f" on {owners[0]}" if owners else ""
-            found.append(f"`{one.get('name')}={one.get('value')}`{where}")
+            found.append(f"`{one.get('name')}={one.get('value', '')}`{where}")
     return listed(found)
 
 
 def preferences(cib: Element) -> str:
-    return listed(
-        f"{one.get('score')} for {one.get('rsc')} on {one['node']}" if "node" in one else one["id"]
-        for one in pacemaker.list_constraints(cib)
-        if one["type"] == "rsc_location"
-    )
+    """Put each location constraint into words; one with a rule or a pattern gets only its id."""
+    texts = []
+    for constraint in pacemaker.constraints(cib):
+        if constraint["type"] != "rsc_location":
+            continue
+        if {"score", "rsc", "node"} <= constraint.keys():
+            texts.append(f"{constraint['score']} for {constraint['rsc']} on {constraint['node']}")
+        else:
+            texts.append(constraint["id"])
+    return listed(texts)
 
 
 def moves(node: Node, cib: Element) -> Finding:

@@ -76,8 +76,9 @@ def stale(lab: Lab, problem: str) -> Finding:
     sentence = f"When the drill cut replication, {problem}."
     for node in members(lab):
         if (policy := drbd.options(node).get("fencing")) != "resource-and-stonith":
+            setting = f"`fencing {policy}`" if policy else "no fencing policy"
             return Finding(
-                add_cause(sentence, f"DRBD runs with `fencing {policy}` on {node.name}"),
+                add_cause(sentence, f"DRBD runs with {setting} on {node.name}"),
                 f"choose the policy that holds writes back until the handler ends; {drbd.ADJUST}",
                 "write `fencing resource-and-stonith;` in the section `disk`",
                 "drbdsetup show --show-defaults data | grep fencing",

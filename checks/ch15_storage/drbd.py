@@ -78,6 +78,11 @@ def options(node: Node) -> dict[str, str]:
     return parse_options(node.run("drbdsetup show --show-defaults %s", NAME).stdout)
 
 
+def describe_protocol(options: dict[str, str]) -> str:
+    """Say in words which protocol these options have. A resource that is down has no options."""
+    return f"protocol {options['protocol']}" if "protocol" in options else "no protocol"
+
+
 def not_in_force(node: Node) -> str:
     """The first thing that would be different if DRBD read its files now; empty if nothing."""
     answer = node.run("drbdadm --dry-run adjust %s", NAME)

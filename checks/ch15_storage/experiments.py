@@ -95,7 +95,7 @@ def _both_on(lab: Lab) -> Node:
 def _with_protocol_a(lab: Lab) -> Node:
     server = _both_on(lab)
     if (protocol := drbd.options(server).get("protocol")) != "A":
-        seen = f"it runs with {protocol}"
+        seen = f"it runs with {protocol or 'no protocol'}"
         raise StudentError("DRBD runs with protocol A", seen, "run the cell above first")
     return server
 

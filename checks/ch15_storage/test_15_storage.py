@@ -113,7 +113,7 @@ def test_copies(lab: Lab) -> None:
     def problem(node: Node) -> str:
         options = drbd.options(node)
         if options.get("protocol") != "C":
-            return f"DRBD runs with protocol {options.get('protocol')}"
+            return f"DRBD runs with {drbd.describe_protocol(options)}"
         if options.get("allow-two-primaries") == "yes":
             return "DRBD allows two primaries"
         differs = drbd.not_in_force(node)

@@ -3,8 +3,10 @@
 import pytest
 
 from halab.cluster import pacemaker
+from halab.lab.lab import Lab
 from halab.our_checks.ch14_two_nodes import _findings as two_nodes
-from halab.our_checks.ch15_storage import sbd, timing
+from halab.our_checks.ch15_storage import _findings as storage
+from halab.our_checks.ch15_storage import drbd, sbd, timing
 from halab.our_checks.common.problem import explain_problem
 
 TIMES = {"watchdog": 10, "msgwait": 20}
@@ -34,3 +36,17 @@ def test_a_setting_is_quoted_with_its_resource():
     text = '<primitive id="Fencing"><nvpair name="priority" value="9"/></primitive>'
     cib = pacemaker.parse(f"<cib><configuration>{text}</configuration></cib>", "cib")
     assert two_nodes._settings(cib, "priority") == "`priority=9` on Fencing"
+
+
+def test_a_preference_with_a_pattern_is_named_by_its_id():
+    text = """<rsc_location id="all" rsc-pattern=".*" node="a" score="5"/>
+    <rsc_location id="site" rsc="Site" node="b" score="9"/>"""
+    xml = f"<cib><configuration><constraints>{text}</constraints></configuration></cib>"
+    assert two_nodes.preferences(pacemaker.parse(xml, "cib")) == "all and 9 for Site on b"
+
+
+def test_a_resource_without_options_is_described_in_words(settings, monkeypatch):
+    monkeypatch.setattr(drbd, "options", lambda _: {})
+    assert "with no fencing policy" in storage.stale(Lab(settings), "it failed").sentence
+    assert drbd.describe_protocol({}) == "no protocol"
+    assert drbd.describe_protocol({"protocol": "A"}) == "protocol A"
