@@ -79,6 +79,7 @@ def link_cut(node: Node) -> Iterator[bool]:
             return all(seen.get(number) == "joined" for number in before)
         return _machines(node.lab) == machines  # a silent node is fenced, or only busy
 
+    # One sample every 500 ms, for token + consensus and three seconds more.
     samples = sum(corosync.timeouts(corosync.cmap(node))) // 500 + 6
     progress_events.report_step(
         f"cutting link 0 of {node.name} for longer than token and consensus"
@@ -179,8 +180,10 @@ def lose_each_other(lab: Lab) -> Split:
     during = ""
     if len(fenced()) != 1:
         during = f"fenced: {', '.join(fenced()) or 'no member'}"
-    elif probe.doubles or not served:
-        during = "two nodes held the address" if probe.doubles else "the other one did not serve"
+    elif probe.doubles:
+        during = "two nodes held the address"
+    elif not served:
+        during = "the other one did not serve"
     # The fenced member proves its own boot. That leaves us time to look at the other one.
     progress_events.report_step("the links are whole again; waiting for both members")
     survivors = [node for node in members(lab) if node.name not in fenced()]
@@ -219,7 +222,7 @@ def _lasting(problem: Callable[[Node], str], within: str, *nodes: Node) -> str:
     except DeadlinePassed:
         if not found:  # a command took too long, which says nothing about the node
             raise
-    return describe(found or "")
+    return describe(found) if found else ""
 
 
 def restart_the_device(lab: Lab) -> str:

@@ -23,8 +23,8 @@ def links(node: Node) -> int:
     known = corosync.parse_links(corosync.cmap(node, "stats"))
     own = int(corosync.cmap(node).get("runtime.votequorum.this_node_id", 0))
     others = [number for number in corosync.joined(node) if number != own]
-    counts = [sum(up for (peer, _), up in known.items() if peer == one) for one in others]
-    return min(counts, default=0)
+    connected_peers = [peer for (peer, _link), is_connected in known.items() if is_connected]
+    return min((connected_peers.count(number) for number in others), default=0)
 
 
 def status_complains(node: Node) -> bool:
@@ -39,7 +39,7 @@ def _reconnect(lab: Lab) -> None:
         wait_for(lambda: links(lab[1]) > 1, "membership")
 
 
-def _before_the_cut(lab: Lab) -> object:
+def _before_the_cut(lab: Lab) -> int | None:
     _reconnect(lab)
     eventually(lambda: links(lab[2]) > 1, within="membership", what="both links are connected")
     return lab.hypervisor.pid(lab[2].name)
@@ -53,7 +53,7 @@ def _has_both_links(watch: Watch) -> bool:
     return links(watch.lab[1]) > 1
 
 
-def _after_the_cut(watch: Watch) -> dict[str, Fact]:
+def _after_the_cut(watch: Watch[int | None]) -> dict[str, Fact]:
     lab = watch.lab
     fenced = lab.hypervisor.pid(lab[2].name) != watch.prepared
     why = "Pacemaker hears of members, but not of links."
@@ -75,9 +75,8 @@ def _machines(lab: Lab) -> list[int | None]:
     return [lab.hypervisor.pid(node.name) for node in members(lab)]
 
 
-def _one_survives(watch: Watch) -> bool:
+def _one_survives(watch: Watch[list[int | None]]) -> bool:
     """One member was fenced, and the other one serves."""
-    assert isinstance(watch.prepared, list)
     machines = zip(members(watch.lab), watch.prepared, _machines(watch.lab), strict=True)
     left = [node.name for node, before, now in machines if before == now]
     if left != [watch.server]:

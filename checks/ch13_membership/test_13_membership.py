@@ -97,9 +97,10 @@ def test_newcomer(lab: Lab) -> None:
             "at boot": find_boot_problem(new, "pacemaker.service") or "pacemaker",
         }
 
+    want = {"its ids in the CIB": ["4"], "ready": True, "at boot": "pacemaker"}
     require_soon(
         view,
-        lambda seen: list(seen.values()) == [["4"], True, "pacemaker"],
+        lambda seen: seen == want,
         within="election",
         expected=f"{new.name} is ready, has only the id 4, and starts pacemaker at boot",
         command="crm_node --list",
@@ -386,8 +387,9 @@ def test_link_alarm(lab: Lab, alarmed: list[tuple[int, str]]) -> None:
     daily_work.require_program(first, program)
     if not alarmed:
         return  # other checks report this cluster, and the program is right to complain
-    daily_work.require_answer(program, alarmed[0], 0, "while all is well")
-    daily_work.require_answer(program, alarmed[1], 1, "when a link is down")
+    with_both_links, with_one_link = alarmed
+    daily_work.require_answer(program, with_both_links, 0, "while all is well")
+    daily_work.require_answer(program, with_one_link, 1, "when a link is down")
     daily_work.require_status(
         first, program, 2, "when Apache is stopped", "//lrm_resource[@id='WebSite']"
     )

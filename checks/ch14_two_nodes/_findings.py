@@ -24,7 +24,9 @@ def login(lab: Lab, lines: list[str]) -> Finding:
     if any(line.endswith("Offline") for line in lines):
         return Finding(f"pcs on {lab[1].name} cannot reach pcsd on {lacking}.")
     for node in members(lab):
-        if node.run("passwd --status hacluster").stdout.split()[1:2] in (["L"], ["NP"]):
+        # The second word is L for a locked password, and NP for none (passwd(1)).
+        words = node.run("passwd --status hacluster").stdout.split()
+        if len(words) > 1 and words[1] in ("L", "NP"):
             return Finding(
                 f"On {node.name}, `hacluster` has no usable password, so pcs cannot log in there.",
                 "set the password on that node, too, and then log in to both nodes again",
@@ -42,13 +44,11 @@ def created(node: Node, seen: Mapping[str, object], want: Mapping[str, object]) 
         there = f', but {other.name} has one for a cluster called "{name}"' if name else ""
         sentence = f"{node.name} has no corosync.conf{there}."
     else:
-        wrong = [
-            f"the {key} {describe(seen[key])} instead of {describe(value)}"
-            if seen[key]
-            else f"no {key} instead of {describe(value)}"
-            for key, value in want.items()
-            if seen[key] != value
-        ]
+        wrong = []
+        for key, value in want.items():
+            if seen[key] != value:
+                actual = f"the {key} {describe(seen[key])}" if seen[key] else f"no {key}"
+                wrong.append(f"{actual} instead of {describe(value)}")
         sentence = f"On {node.name}, corosync.conf has {', and '.join(wrong)}."
     if (name, theirs.get("token")) == (want["name"], want["token"]):
         nodes = corosync_conf.read_section(other, "nodelist.node")
@@ -89,6 +89,18 @@ def page(node: Node) -> Finding | None:
             sentence = f"{name} does not run, because it is disabled (`target-role=Stopped`)."
             return Finding(sentence, "enable it again with `pcs resource enable`")
     return None
+
+
+def explain_group(grouped: list[str]) -> Finding:
+    """Explain a group Site that is missing, or has these members in the wrong order."""
+    sentence = "The cluster has no group called Site."
+    if grouped:
+        sentence = f"The group Site has {', then '.join(grouped)}."
+    return Finding(
+        sentence,
+        f"Site needs {ADDRESS} first and then {WEB}, because a group starts in its order",
+        "`pcs resource group add` makes a group, and its option `--before` moves a member",
+    )
 
 
 def _settings(cib: Element, *names: str) -> str:

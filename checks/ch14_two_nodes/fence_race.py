@@ -174,7 +174,8 @@ def _death(server: Node) -> tuple[History, float]:
 def race_with_each_server(lab: Lab) -> Verdicts:
     """Let each member serve, and cut the link. A lost race ends the drill."""
     first = pair.wait_for_server(lab)
-    # The length of a priority delay is known. A handicap that load stretches could only wrong it.
+    # A priority delay needs no handicap, because we know its length. On a busy machine, the
+    # handicap would last longer, and could fail a right answer.
     handicap = not pair.read_priority_delay(first, pacemaker.cib(first))
     after = ""
     for server in (first, pair.get_peer(first)):
@@ -209,9 +210,9 @@ def waited(attempts: list[str], devices: dict[str, stonith.Device]) -> int:
     """The seconds that a fencing was delayed, by the fencer's log and by the agents' `delay`."""
     delays = dict(re.findall(r"Delaying .* using (\S+) for (\d+)s", "\n".join(attempts)))
     own = [one.params.get("delay", "") for name, one in devices.items() if name in delays]
-    return sum(map(int, delays.values())) + sum(
-        compute_device_delay({"delay": one}, "") for one in own
-    )
+    in_fencer = sum(int(delay) for delay in delays.values())
+    in_agents = sum(compute_device_delay({"delay": delay}, "") for delay in own)
+    return in_fencer + in_agents
 
 
 def lose_the_server(lab: Lab) -> str:
@@ -220,21 +221,17 @@ def lose_the_server(lab: Lab) -> str:
     heir, cib = pair.get_peer(server), pacemaker.cib(server)
     values = corosync.cmap(heir)
     waits = sum(int(values[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1000
-    priority, (least, most) = (
-        pair.read_priority_delay(heir, cib),
-        pair.compute_device_delays(heir, cib),
-    )
+    priority = pair.read_priority_delay(heir, cib)
+    least, most = pair.compute_device_delays(heir, cib)
     waits += priority + most
     since = fencing.read_clock(heir)
     history, load = _death(server)
     if len(set(history.servers)) < 2:
         return f"the other node did not serve the page within {LONGEST_OUTAGE} s"
     worst = history.longest
-    if least < most:  # add what a lucky draw has saved
-        drawn = (
-            waited(stonith.read_attempts(heir, server.name, since), stonith.read_devices(heir))
-            - priority
-        )
+    if least < most:  # the delay is random, so we add the time that a lucky draw has saved
+        attempts = stonith.read_attempts(heir, server.name, since)
+        drawn = waited(attempts, stonith.read_devices(heir)) - priority
         worst += max(0, most - max(least, drawn))
     work = outages.Outage(server.name, worst, heir.name, load=load).work(waits)
     if min(worst, waits + work) > seconds(LONGEST_OUTAGE):

@@ -192,9 +192,13 @@ def test_page(lab: Lab) -> None:
             f"{WEB} runs on": list(places.get(WEB, ())),
         }
 
+    def is_all_on_one_node(seen: dict[str, object]) -> bool:
+        server = seen["the page comes from"]
+        return bool(server) and all(place == server for place in seen.values())
+
     require_soon(
         view,
-        lambda seen: all(one and one == seen["the page comes from"] for one in seen.values()),
+        is_all_on_one_node,
         within="resource",
         expected="the page, the address and both resources on one node",
         command="pcs status; curl $VIP",
@@ -210,7 +214,7 @@ def test_page(lab: Lab) -> None:
 )
 def test_waits(lab: Lab) -> None:
     """After a cold start, the first node would wait for the other one"""
-    # The other one may be off, so this needs no check of both. A drill shows whether it waits, too.
+    # We ask only the first node, because the other one may be off. A drill tests that one.
     first = lab[1]
     nodes = [option for option, _ in corosync_conf.read_section(first, "nodelist.node")]
     count = nodes.count("ring0_addr")
@@ -245,13 +249,7 @@ def test_group(lab: Lab, cib: Element) -> None:
         expected=f"the group Site has {ADDRESS}, and then {WEB}",
         observed=f"it has {', '.join(map(str, grouped))}" if grouped else "there is no such group",
         command="pcs resource config",
-        says=lambda: Finding(
-            f"The group Site has {', then '.join(map(str, grouped))}."
-            if grouped
-            else "The cluster has no group called Site.",
-            f"Site needs {ADDRESS} first and then {WEB}, because a group starts in its order",
-            "`pcs resource group add` makes a group, and its option `--before` moves a member",
-        ),
+        says=lambda: _findings.explain_group(grouped),
     )
 
     def problem(node: Node) -> str:

@@ -66,9 +66,9 @@ def after_a_hang(lab: Lab, boot: str, crashed: float) -> tuple[bool, float | Non
 
 
 @contextmanager
-def _hanging(watch: Watch) -> Iterator[None]:
+def _hanging(watch: Watch[str]) -> Iterator[None]:
     yield
-    watch.measured = after_a_hang(watch.lab, str(watch.prepared), watch.began)
+    watch.measured = after_a_hang(watch.lab, watch.prepared, watch.began)
 
 
 def _hung(watch: Watch) -> Facts:
@@ -101,10 +101,9 @@ def _with_protocol_a(lab: Lab) -> Node:
 
 
 @contextmanager
-def _ordering(files: list[str], watch: Watch) -> Iterator[None]:
+def _ordering(files: list[str], watch: Watch[Node]) -> Iterator[None]:
     """Let clients place orders until the cell cuts the power."""
     server = watch.prepared
-    assert isinstance(server, Node)
     watch.variables["PRIMARY"] = server.name
     try:
         with shop.ordering(server, files, DELAY) as watch.measured:
@@ -138,8 +137,11 @@ def draw(*clients: Orders) -> Picture:
     """One lane for each client, with its acknowledged orders up to the cut."""
     drawn = []
     for client in clients:
-        events = [(at, "lost" if k in client.lost else "stored") for k, at in client.sent.items()]
-        events.append((client.cut, events[-1][1]))
+        events = []
+        for number, sent_at in client.sent.items():
+            events.append((sent_at, "lost" if number in client.lost else "stored"))
+        _, last_fate = events[-1]
+        events.append((client.cut, last_fate))  # so that the lane reaches the power cut
         drawn.append(lanes.Lane(repr(client), lanes.shift_to_zero(client.cut, events)))
     sentence = f"Orders before a power cut. {'; '.join(map(repr, clients))}."
     return lanes.draw_lanes(
@@ -160,9 +162,8 @@ def _catches_up(node: Node) -> None:
 
 
 @contextmanager
-def _cut_off(watch: Watch) -> Iterator[None]:
+def _cut_off(watch: Watch[Node]) -> Iterator[None]:
     yield
-    assert isinstance(watch.prepared, Node)
     watch.measured = could_take_over(pair.get_peer(watch.prepared))
 
 

@@ -93,7 +93,10 @@ def watchdog_problem(identity: str, early: str) -> str:
 def problem(node: Node) -> str:
     """What is wrong with the running sbd, or would be with the next one; empty if nothing."""
     lines = node.run("set -a; . /etc/default/sbd; env").stdout.splitlines()
-    values = dict(line.partition("=")[::2] for line in lines)
+    values = {}
+    for line in lines:
+        name, _, value = line.partition("=")
+        values[name] = value
     disk = values.get("SBD_DEVICE", "").strip(";")
     if not node.run("test %s -ef %s", disk, SHARED).ok:
         return f"/etc/default/sbd has SBD_DEVICE={disk}"

@@ -117,7 +117,9 @@ def test_copies(lab: Lab) -> None:
         if options.get("allow-two-primaries") == "yes":
             return "DRBD allows two primaries"
         differs = drbd.not_in_force(node)
-        return differs and Problem(
+        if not differs:
+            return ""
+        return Problem(
             f"the files in /etc/drbd.d differ from what runs: {differs}",
             f"both nodes need the same file, with protocol C; {drbd.ADJUST}",
             command=f"drbdadm --dry-run adjust {drbd.NAME}",
@@ -206,7 +208,8 @@ def _clone_problem(node: Node, cib: Element) -> str:
         return f"there is no resource {absent[0]}"
     if DISK not in pacemaker.status(node).promotable:
         return f"{DISK} is no promotable clone"
-    for role, why in promotions.find_unmonitored_roles(node, cib, DISK).items():
+    if unmonitored := promotions.find_unmonitored_roles(node, cib, DISK):
+        role, why = next(iter(unmonitored.items()))
         hint = f"give it a frequent monitor with `role={role}` and its own interval"
         return Problem(f"in the role {role}, {DISK} has {why}", hint)
     for name in (FILES, ADDRESS, SERVICE):
@@ -241,7 +244,7 @@ def test_managed(lab: Lab, cib: Element) -> None:
 
     require_soon(
         view,
-        lambda seen: seen["promoted"] == seen["the page comes from"] != [],
+        lambda seen: bool(seen["promoted"]) and seen["promoted"] == seen["the page comes from"],
         within="failover",
         expected="the service answers on the promoted node",
         command="pcs status; curl $VIP",
@@ -276,9 +279,10 @@ def _flaw_of_switch(server: Node, cib: Element) -> str:
                 "order the mount after the clone's `promote`, not its `start`; the cluster then "
                 "also unmounts before it demotes"
             )
+            (first, first_action), (then, then_action) = earlier, later
             return Problem(
-                f"the {later[1]} of {later[0]} would not wait for the {earlier[1]} of {earlier[0]}",
-                hint if DISK in (earlier[0], later[0]) else "",
+                f"the {then_action} of {then} would not wait for the {first_action} of {first}",
+                hint if DISK in (first, then) else "",
             )
     return ""
 
@@ -327,7 +331,7 @@ def partition(lab: Lab) -> Verdicts:
 
     require_soon(
         lambda: lab.each(handlers, members(lab)),
-        lambda seen: len({str(one) for one in seen.values()}) == 1,
+        lambda seen: len({tuple(lines) for lines in seen.values()}) == 1,
         within="now",
         expected="the same fencing policy and handlers on both nodes",
         command=f"drbdadm dump {drbd.NAME}",

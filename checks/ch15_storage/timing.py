@@ -30,11 +30,13 @@ def lead_problem(first: Wait, second: Wait, priority: int) -> str:
 
     `priority` is a delay that one of them adds. It moves with the resources, so we try both.
     """
+    first_least, first_most = first
+    second_least, second_most = second
     for shift in (priority, -priority):
-        lead = max(first[0] + shift - second[1], second[0] - shift - first[1])
+        lead = max(first_least + shift - second_most, second_least - shift - first_most)
         if lead > LEAD:
             continue
-        if first[0] < first[1] or second[0] < second[1]:
+        if first_least < first_most or second_least < second_most:
             return "the delay is random, so both nodes may write their pills at the same time"
         if priority and first != second:
             return "the fixed delay and the priority delay can cancel each other, so keep only one"
@@ -99,10 +101,9 @@ def handler_problem(node: Node) -> str:
         return ""
     cib, values = pacemaker.cib(node), corosync.cmap(node)
     needed = sum(int(values[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1e3
-    needed += (
-        pair.read_priority_delay(node, cib)
-        + pair.compute_device_delays(pair.get_peer(node), cib)[1]
-    )
+    priority_delay = pair.read_priority_delay(node, cib)
+    _, longest_device_delay = pair.compute_device_delays(pair.get_peer(node), cib)
+    needed += priority_delay + longest_device_delay
     needed += sbd.parse_timeouts(node.run("sbd -d %s dump", sbd.SHARED).stdout).get("msgwait", 0)
     if timeout <= needed:
         return Problem(
@@ -111,7 +112,9 @@ def handler_problem(node: Node) -> str:
             "your delay, and `msgwait`",
         )
     promote = promotions.index_steps(first_start(node, cib)).get((DISK, "promote"))
-    for attributes in () if promote is None else promote.iterfind("attributes"):
+    if promote is None:
+        return ""
+    for attributes in promote.iterfind("attributes"):
         limit = int(attributes.get("CRM_meta_timeout", "0")) // 1000
         if needed + MARGIN >= limit:
             return f"a fencing takes {needed:g} s; shorten your delay, or give promote more time"

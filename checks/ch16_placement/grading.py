@@ -16,7 +16,7 @@ from halab.grading.finding import explain_safely
 from halab.grading.verdict_parts import Evidence
 from halab.lab.lab import Lab
 
-from .puzzle import NODES, SHADOW, Event, Puzzle, compare
+from .puzzle import NODES, SHADOW, Demand, Event, Puzzle, compare
 from .puzzles import PUZZLES
 from .simulation import SIMULATE, Outcome, Refused, scores, simulate
 
@@ -26,10 +26,10 @@ MORE = "open the hints above the cell; each run begins anew, so it needs your wh
 
 
 class Row(NamedTuple):
+    """A judged demand, with the event after which it applies and the CIB `before` that event."""
+
     event: Event
-    holds: bool
-    should: str
-    happens: str
+    demand: Demand
     before: Element
 
 
@@ -60,7 +60,7 @@ def judge(shell: Shell, name: str, answer: Element) -> None:
         fix = f"`crm_verify -V -x {SHADOW.format(name)}` shows why"
         raise StudentError(f"pacemaker refuses your answer: {refusal.expected}", fix=fix) from None
     for played in (rows, swapped):
-        if not all(row.holds for row in played):
+        if not all(row.demand.holds for row in played):
             raise _verdict(shell, name, played, rows)
 
 
@@ -85,58 +85,75 @@ def _play(shell: Shell, puzzle: Puzzle, cib: Element, swap: dict[str, str]) -> l
         outcome = Outcome(renamed_xml(outcome.status), renamed_xml(outcome.graph), cib)
         found = []
         for name in sorted(_names(outcome.status, "resources//resource[@managed='false']")):
-            found.append((False, f"the cluster manages {name}", f"{name} is unmanaged"))
+            found.append(Demand(False, f"the cluster manages {name}", f"{name} is unmanaged"))
         for node in outcome.nodes("standby"):
             name = node.get("name", "")
-            found.append((False, f"{name} stays in use", f"{name} is in standby"))
+            found.append(Demand(False, f"{name} stays in use", f"{name} is in standby"))
         found += compare(step, outcome, resources)
-        rows += [Row(step.event, *row, before) for row in found]
-        if not all(row.holds for row in rows):
+        rows += [Row(step.event, demand, before) for demand in found]
+        if not all(row.demand.holds for row in rows):
             break
     return rows
 
 
 def _verdict(shell: Shell, name: str, rows: list[Row], unswapped: list[Row]) -> Mismatch:
-    """If `rows` are not the `unswapped` ones, only the order of the names has decided."""
-    wrong = next(row for row in rows if not row.holds)
-    table = [["event", "what should happen", "what happens"]]
-    commands = [f"cp {SHADOW.format(name)} /tmp/try.xml", "( export CIB_file=/tmp/try.xml"]
-    last = None
-    for row in rows:
-        is_new, last = row.event is not last, row.event
-        if row is not wrong:  # the sentence has that one
-            mark = "✔" if row.holds else "✘"
-            table.append([last.words, row.should, f"{mark} {row.happens}"])
-        if is_new:
-            end = "--show-scores )" if last is wrong.event else "--quiet"
-            commands += filter(
-                None, [last.change, " ".join(f"{SIMULATE} {last.options} {end}".split())]
-            )
-    found = Finding(
-        f"After “{wrong.event.words}”, {wrong.happens}. The customer wants: {wrong.should}.",
-        "find the constraint or the setting that leads to this, or the one that is missing",
-        MORE,
-    )
-    if rows is not unswapped:
-        found = Finding(
+    """Return the mismatch for the first demand in `rows` that does not hold.
+
+    If `rows` are not the `unswapped` ones, the answer was right only by the order of the names.
+    """
+    wrong = next(row for row in rows if not row.demand.holds)
+    event, should, happens = wrong.event, wrong.demand.should, wrong.demand.happens
+    if rows is unswapped:
+        finding = Finding(
+            f"After “{event.words}”, {happens}. The customer wants: {should}.",
+            "find the constraint or the setting that leads to this, or the one that is missing",
+            MORE,
+        )
+    else:
+        finding = Finding(
             f"Your answer is right only by the order of the nodes' names. With other names, "
-            f"{wrong.happens} after “{wrong.event.words}”. The customer wants: {wrong.should}.",
+            f"{happens} after “{event.words}”. The customer wants: {should}.",
             "look for equal scores; between those, the scheduler takes the first name",
         )
     evidence = []
 
     def show_scores() -> None:
-        if same := next((row for row in unswapped if row.event is wrong.event), None):
+        if same := next((row for row in unswapped if row.event is event), None):
             evidence.extend(_scores(shell, same))
 
-    if " run" in wrong.should:  # scores do not decide an order or a restart
+    if wrong.demand.is_about_place:
         explain_safely(show_scores)
-    if table[1:]:
-        evidence.append(Evidence(title="The customer's other wishes up to then:", table=table))
-    title = "To repeat these events, run this on the node of the puzzle's cell:"
-    mismatch = Mismatch(wrong.should, wrong.happens).explain(lambda: found)
-    mismatch.further_evidence = (*evidence, Evidence(title=title, lines=commands))
+    if others := [row for row in rows if row is not wrong]:
+        evidence.append(_tabulate_demands(others))
+    evidence.append(_list_commands(name, rows, event))
+    mismatch = Mismatch(should, happens).explain(lambda: finding)
+    mismatch.further_evidence = tuple(evidence)
     return mismatch
+
+
+def _tabulate_demands(rows: list[Row]) -> Evidence:
+    table = [["event", "what should happen", "what happens"]]
+    for row in rows:
+        mark = "✔" if row.demand.holds else "✘"
+        table.append([row.event.words, row.demand.should, f"{mark} {row.demand.happens}"])
+    return Evidence(title="The customer's other wishes up to then:", table=table)
+
+
+def _list_commands(name: str, rows: list[Row], failed: Event) -> Evidence:
+    """Return the commands that repeat the events of `rows`, and show the scores at `failed`."""
+    commands = [f"cp {SHADOW.format(name)} /tmp/try.xml", "( export CIB_file=/tmp/try.xml"]
+    previous = None
+    for row in rows:
+        event = row.event
+        if event is previous:
+            continue
+        previous = event
+        if event.change:
+            commands.append(event.change)
+        end = "--show-scores )" if event is failed else "--quiet"
+        commands.append(" ".join(f"{SIMULATE} {event.options} {end}".split()))
+    title = "To repeat these events, run this on the node of the puzzle's cell:"
+    return Evidence(title=title, lines=commands)
 
 
 def _scores(shell: Shell, row: Row) -> list[Evidence]:
@@ -144,4 +161,4 @@ def _scores(shell: Shell, row: Row) -> list[Evidence]:
     for name, by_node in scores(shell, row.before, row.event.options, row.event.change).items():
         table.append([name, *(by_node.get(node, "") for node in NODES)])
     title = "The scores after that event, of which the highest wins unless it is below 0:"
-    return [Evidence(title=title, table=table)] if table[1:] else []
+    return [Evidence(title=title, table=table)] if len(table) > 1 else []

@@ -17,7 +17,9 @@ have-quorum="1" dc-uuid="1"><configuration>
 <crm_config><cluster_property_set id="cib-bootstrap-options" have-watchdog="true"/></crm_config>
 <nodes>{nodes}</nodes><resources>{resources}</resources><constraints>{constraints}</constraints>
 {defaults}</configuration><status>{states}</status></cib>"""
+#: The attributes of an online node in the status section.
 ONLINE = 'in_ccm="true" crmd="online" join="member" expected="member"'
+#: The elements that hold nvpairs, which a puzzle writes as attributes.
 SETS = ("cluster_property_set", "meta_attributes", "instance_attributes", "utilization")
 
 
@@ -90,53 +92,85 @@ def _expand(pairs: Element, name: str) -> None:
         etree.SubElement(pairs, "nvpair", id=f"{name}-{key}", name=key, value=value)
 
 
-def compare(step: Step, outcome: Outcome, resources: list[str]) -> list[tuple[bool, str, str]]:
-    """For each demand of a step: whether it holds, what should happen, and what happens."""
+@dataclass(frozen=True)
+class Demand:
+    """One wish of the customer: whether it `holds`, what `should` happen, and what `happens`.
+
+    `is_about_place` is true if scores decide it. They do not decide an order or a restart.
+    """
+
+    holds: bool
+    should: str
+    happens: str
+    is_about_place: bool = False
+
+
+def compare(step: Step, outcome: Outcome, resources: list[str]) -> list[Demand]:
+    """Judge each demand of a step by the outcome of its event. `resources` are all primitives."""
+    demands = _judge_places(step, outcome, resources)
+    for name in step.calm:
+        nodes = sorted(node for resource, node in outcome.stopped if resource == name)
+        should = f"{name} is not disturbed"
+        happens = f"{name} is interrupted on {' and '.join(nodes)}" if nodes else should
+        demands.append(Demand(not nodes, should, happens))
+    return demands + _judge_orders(step, outcome.transition)
+
+
+def _judge_places(step: Step, outcome: Outcome, resources: list[str]) -> list[Demand]:
+    """Judge the demands about where resources run: `on`, `apart` and `together`."""
     places: dict[str, list[str]] = {name: [] for name in [*resources, *step.on]}
-    for one in outcome.running:
-        places.setdefault(one.resource, []).append(one.node)
-        if one.promoted:
-            places.setdefault(f"the promoted {one.resource}", []).append(one.node)
+    for instance in outcome.running:
+        places.setdefault(instance.resource, []).append(instance.node)
+        if instance.promoted:
+            places.setdefault(f"the promoted {instance.resource}", []).append(instance.node)
+    demands = []
 
-    def runs(name: str, where: str) -> str:
-        return f"{name} runs on {where}" if where else f"{name} runs nowhere"
+    def add(holds: bool, should: str, *names: str) -> None:
+        happens = ", ".join(_describe_place(name, " and ".join(places[name])) for name in names)
+        demands.append(Demand(holds, should, happens, is_about_place=True))
 
-    def seen(*names: str) -> str:
-        return ", ".join(runs(name, " and ".join(places[name])) for name in names)
+    def each_runs_once(names: tuple[str, ...], node_count: int) -> bool:
+        nodes = [node for name in names for node in places[name]]
+        return len(nodes) == len(names) and len(set(nodes)) == node_count
 
-    rows = []
-    for name, where in step.on.items():
-        holds = " and ".join(places[name]) in where.split(" or ")
-        rows.append((holds, runs(name, where), seen(name)))
+    for name, allowed in step.on.items():
+        holds = " and ".join(places[name]) in allowed.split(" or ")
+        add(holds, _describe_place(name, allowed), name)
     for name in resources:
         if name not in step.on and not places[name]:
-            rows.append((False, f"{name} runs", seen(name)))
-    for names, count, how in (
-        (step.apart, len(step.apart), "apart"),
-        (step.together, 1, "together"),
-    ):
-        if names:
-            used = [node for name in names for node in places[name]]
-            holds = len(used) == len(names) and len(set(used)) == count
-            rows.append((holds, f"{' and '.join(names)} run {how}", seen(*names)))
-    for name in step.calm:
-        stops = " and ".join(sorted(node for one, node in outcome.stopped if one == name))
-        should = f"{name} is not disturbed"
-        rows.append((not stops, should, f"{name} is interrupted on {stops}" if stops else should))
-    return rows + _orders(step, outcome.transition)
+            add(False, f"{name} runs", name)
+    if step.apart:
+        holds = each_runs_once(step.apart, node_count=len(step.apart))
+        add(holds, f"{' and '.join(step.apart)} run apart", *step.apart)
+    if step.together:
+        holds = each_runs_once(step.together, node_count=1)
+        add(holds, f"{' and '.join(step.together)} run together", *step.together)
+    return demands
 
 
-def _orders(step: Step, transition: scheduler.Transition) -> list[tuple[bool, str, str]]:
-    started = {one.resource for one in transition.operations if one.task == "start"}
+def _describe_place(name: str, nodes: str) -> str:
+    return f"{name} runs on {nodes}" if nodes else f"{name} runs nowhere"
 
-    def seen(first: str, second: str) -> str:
-        for one, other in ((first, second), (second, first)):
-            if one not in started:
-                return f"{one} gets no start"
-            if transition.is_in_order((one, "start"), (other, "start")):
-                return f"{other} starts after {one}"
+
+def _judge_orders(step: Step, transition: scheduler.Transition) -> list[Demand]:
+    """Judge the demands about the order of starts: `ordered` and `parallel`."""
+    started = {op.resource for op in transition.operations if op.task == "start"}
+
+    def describe_order(first: str, second: str) -> str:
+        for earlier, later in ((first, second), (second, first)):
+            if earlier not in started:
+                return f"{earlier} gets no start"
+            if transition.in_order((earlier, "start"), (later, "start")):
+                return f"{later} starts after {earlier}"
         return f"{first} and {second} start side by side"
 
-    wanted = {pair: f"{pair[1]} starts after {pair[0]}" for pair in step.ordered}
-    wanted |= {pair: f"{pair[0]} and {pair[1]} start side by side" for pair in step.parallel}
-    return [(seen(*pair) == should, should, seen(*pair)) for pair, should in wanted.items()]
+    wanted = {}
+    for first, second in step.ordered:
+        wanted[first, second] = f"{second} starts after {first}"
+    for first, second in step.parallel:
+        wanted[first, second] = f"{first} and {second} start side by side"
+    demands = []
+    for (first, second), should in wanted.items():
+        happens = describe_order(first, second)
+        demands.append(Demand(happens == should, should, happens))
+    return demands

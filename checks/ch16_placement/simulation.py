@@ -16,6 +16,7 @@ from halab.core.shell import Shell
 
 #: Carries a transition out in the file itself, so the next event finds its result.
 SIMULATE = "crm_simulate --simulate --in-place --xml-file $CIB_file"
+#: Separates the three XML documents that `SCRIPT` prints.
 BORDER = "<!-- next document -->"
 #: A CIB has passwords, so all copies lie in one private folder, and a crash leaves no core file.
 #: crm_mon reports the result, because the XML of crm_simulate 3.0.0 ends after an injected event.
@@ -119,6 +120,7 @@ def name_of(resource: Element) -> str:
     name = resource.get("id", "").partition(":")[0]
     for bundle in resource.iterancestors("bundle"):
         if name.startswith(f"{bundle.get('id')}-"):
+            # A replica's part ends with its number, or with its address after `-ip-`.
             return re.sub(r"-([0-9]+|(?<=-ip-).*)$", "", name)
     return name
 
@@ -132,9 +134,8 @@ def _is_fence(action: Element) -> bool:
 def scores(shell: Shell, cib: Element, options: str, change: str) -> dict[str, dict[str, str]]:
     """Resource -> node -> its last score in the transition of `simulate`. Raises as that does."""
     found: dict[str, dict[str, str]] = {}
-    for name, kind, node, score in SCORE.findall(
-        _run(shell, cib, f"{options} --show-scores", change).stderr
-    ):
+    result = _run(shell, cib, f"{options} --show-scores", change)
+    for name, kind, node, score in SCORE.findall(result.stderr):
         row = name if kind == "allocation" else f"the promotion of {name}"
         found.setdefault(row, {})[node] = score
     return found
@@ -145,7 +146,7 @@ def _run(shell: Shell, cib: Element, options: str, change: str) -> Result:
         change=change or "true", limit=LIMIT, simulate=f"{SIMULATE} {options}", border=BORDER
     )
     done = shell.run("sh -c %s", script, input=etree.tostring(cib), timeout=2 * LIMIT)
-    if done.status in (126, 127):
+    if done.status in (126, 127):  # the shell cannot run or find a command
         raise LabError(f"crm_simulate does not run on {shell.name}", fix="halab status")
     if "invalid transition" in done.stderr:  # some of its actions wait for each other
         plan = scheduler.compute_graph(shell, cib, *shlex.split(options))

@@ -3,6 +3,7 @@
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from threading import Event
 
 from halab.core.timeouts import seconds
@@ -35,9 +36,30 @@ COLOURS = {
 }
 
 
+@dataclass(frozen=True)
+class Timeline:
+    """What happened around a power cut. All times are on the monotonic clock.
+
+    Attributes:
+        cut, powered_on, back: when the node lost its power, got it back, and was ready again.
+        end: the time of the last sample.
+        alerts: an alert's name -> (time, state) for each sample.
+    """
+
+    cut: float
+    powered_on: float
+    back: float
+    end: float
+    alerts: dict[str, list[tuple[float, str]]]
+
+
 def missing(lab: Lab) -> dict[str, object]:
     """The units of the monitoring that do not run, by node."""
-    found = lab.each(lambda node: [u for u in UNITS if read_service_state(node, u) != "active"])
+
+    def list_inactive(node: Node) -> list[str]:
+        return [unit for unit in UNITS if read_service_state(node, unit) != "active"]
+
+    found = lab.each(list_inactive)
     return {f"not running on {name}": units for name, units in found.items() if units}
 
 
@@ -77,8 +99,8 @@ def _through_the_repair(watch: Watch) -> Iterator[None]:
     steps = int((time.monotonic() - begun) / STEP)
     states = _states(watcher, since, steps)
     times = [begun + STEP * k for k in range(steps + 1)]
-    lanes_of = {name: list(zip(times, one, strict=True)) for name, one in states.items()}
-    watch.measured = lanes_of, started, back, times[-1]
+    alerts = {name: list(zip(times, states[name], strict=True)) for name in states}
+    watch.measured = Timeline(watch.began, started, back, times[-1], alerts)
 
 
 def _states(watcher: Node, since: float, steps: int) -> dict[str, list[str]]:
@@ -94,17 +116,17 @@ def _states(watcher: Node, since: float, steps: int) -> dict[str, list[str]]:
             state, step = series["metric"]["alertstate"], round((at - since) / STEP)
             if any(one.at <= at and one.labels["alertname"] == name for one in pages):
                 state = state.replace("firing", "paged")
+            # Of several series of one alert, we show the state that comes last in `COLOURS`.
             states[step] = max(states[step], state, key=list(COLOURS).index)
     return found
 
 
-def draw(
-    cut: float, alerts: dict[str, list[tuple[float, str]]], started: float, back: float, end: float
-) -> Picture:
-    """The third node and each alert that was active, on a clock that begins with the power cut."""
+def draw(timeline: Timeline) -> Picture:
+    """Draw the third node and each alert that was active, with two seconds before and after."""
+    cut, started, back, end = timeline.cut, timeline.powered_on, timeline.back, timeline.end
     node = [(cut - 2, WELL), (cut, "no power"), (started, "boots"), (back, WELL), (end + 2, WELL)]
     drawn, sentences = [lanes.Lane("the node", lanes.shift_to_zero(cut, node))], []
-    for name, states in sorted(alerts.items()):
+    for name, states in sorted(timeline.alerts.items()):
         events = [(cut - 2, WELL), *((max(at, cut), state) for at, state in states)]
         events += [(end, WELL), (end + 2, WELL)]
         drawn.append(lanes.Lane(f"the alert {name}", lanes.shift_to_zero(cut, events)))
@@ -128,7 +150,7 @@ EXPERIMENTS = {
     "noticed": Look(
         _before_a_power_cut,
         during=_through_the_repair,
-        picture=lambda watch: draw(watch.began, *watch.measured),
+        picture=lambda watch: draw(watch.measured),
         noted=True,
     ),
 }

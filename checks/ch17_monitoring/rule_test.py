@@ -6,6 +6,7 @@ Its clock is not the machine's, so it says exactly when an alert fires, however 
 import json
 import re
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from halab.core.errors import StudentError
 from halab.lab.node import Node
@@ -19,29 +20,40 @@ type State = dict[str, str]
 INTERVAL = 2
 #: Seconds within which a fault must page, and within which the page must end after the repair.
 DEADLINE = 20
-#: What the first scrape and Alertmanager leave of that.
+#: Seconds within which a rule must fire: the first scrape and Alertmanager take the rest.
 IN_TIME = DEADLINE - 2 * INTERVAL
 #: Seconds for which a gap or a planned move may last without a page.
 BRIEF = 6
-#: The seconds of the replay at which a lasting fault begins and ends, and its last second.
+#: The seconds of a rule test at which a lasting fault begins and ends, and its last second.
 FAULT, REPAIR, END = 60, 90, 110
 #: The label that keeps two rules of the same name apart.
 OWN = "halab_rule"
 FIRING = 'ALERTS{alertstate="firing"}'
-#: A field of `RuleTest` -> its query, the second at which it asks, and the length of the fault.
+
+
+class Question(NamedTuple):
+    """A query, the second `at` which promtool runs it, and the seconds that the fault lasts."""
+
+    query: str
+    at: int
+    fault_length: int = REPAIR - FAULT
+
+
+#: A field of `RuleTest` -> the question that fills it.
 QUESTIONS = {
-    "before": ("ALERTS", FAULT - 1, REPAIR - FAULT),
-    "in_time": (f"last_over_time({FIRING}[{IN_TIME + 1}s])", FAULT + IN_TIME, REPAIR - FAULT),
-    "fired": (f"last_over_time({FIRING}[{REPAIR}s])", REPAIR - 1, REPAIR - FAULT),
-    "lasting": ("ALERTS", REPAIR - 1, REPAIR - FAULT),
-    "passing": (f"last_over_time(ALERTS[{REPAIR}s])", REPAIR - 1, REPAIR - FAULT),
-    "after": (FIRING, REPAIR + DEADLINE - INTERVAL, REPAIR - FAULT),
-    "brief": (f"last_over_time({FIRING}[{END}s])", END, BRIEF),
+    "before": Question("ALERTS", FAULT - 1),
+    "in_time": Question(f"last_over_time({FIRING}[{IN_TIME + 1}s])", FAULT + IN_TIME),
+    "fired": Question(f"last_over_time({FIRING}[{REPAIR}s])", REPAIR - 1),
+    "lasting": Question("ALERTS", REPAIR - 1),
+    "passing": Question(f"last_over_time(ALERTS[{REPAIR}s])", REPAIR - 1),
+    "after": Question(FIRING, REPAIR + DEADLINE - INTERVAL),
+    "brief": Question(f"last_over_time({FIRING}[{END}s])", END, BRIEF),
 }
-#: The first line of the input has the rules, and the second the test.
+#: The input's first line has the rules, and its second the test. `split` names them xaa and xab.
 PROMTOOL = (
     "cd $(mktemp -d) && split -l 1 && promtool test rules xab 2>&1; code=$?; rm -r $PWD; exit $code"
 )
+#: One label as promtool prints it: its name, and its value in quotes.
 LABEL = r'(\w+)=("(?:\\.|[^"\\])*")'
 
 
@@ -69,16 +81,18 @@ def run(node: Node, rules: list[Rule], healthy: State, faulty: State) -> RuleTes
     # An evaluation may come with a scrape, or between two. A brief fault must bear both.
     for length, phase in ((REPAIR - FAULT, 0), (BRIEF, 0), (BRIEF, 1)):
         asked = []
-        for name, (expression, at, lasts) in QUESTIONS.items():
-            if lasts == length:  # we expect nothing, so promtool prints what it gets
-                asked.append({"expr": f"{expression} # {name}", "eval_time": f"{at}s"})
+        for name, question in QUESTIONS.items():
+            if question.fault_length == length:  # we expect nothing, so promtool prints the result
+                asked.append({"expr": f"{question.query} # {name}", "eval_time": f"{question.at}s"})
         series = []
         for one in healthy | faulty:
             scraped = values(healthy.get(one), faulty.get(one), length, phase)
             series.append({"series": one, "values": scraped})
         tests.append({"interval": "1s", "input_series": series, "promql_expr_test": asked})
     test = {"rule_files": ["xaa"], "evaluation_interval": f"{INTERVAL}s", "tests": tests}
-    group = {"name": "replay", "rules": [_in_a_file(rule, k) for k, rule in enumerate(rules)]}
+    # The group's name must stay: a regrading finds promtool's recorded answer by its input.
+    formatted = [_in_a_file(rule, number) for number, rule in enumerate(rules)]
+    group = {"name": "replay", "rules": formatted}
     files = [json.dumps(one, ensure_ascii=False) for one in ({"groups": [group]}, test)]
     done = node.run(PROMTOOL, input="\n".join(files).encode(), timeout=120)
     if " err: " in done.stdout or not (done.ok or "got: " in done.stdout):
@@ -93,7 +107,9 @@ def values(healthy: str | None, faulty: str | None, length: int, phase: int) -> 
         return f"{healthy}x{END}"
     found = ["_"] * phase
     for second in range(0, END, INTERVAL):
-        found += [(faulty if FAULT <= second < FAULT + length else healthy) or "stale", "_"]
+        is_faulty = FAULT <= second < FAULT + length
+        value = faulty if is_faulty else healthy
+        found += [value or "stale", "_"]  # "_" is the second between two scrapes
     return " ".join(found)
 
 

@@ -21,7 +21,9 @@ from . import drills, monitoring
 from .monitoring import RULES, UNITS
 from .trial import Miss
 
+#: The commands that show an alert on its way to the pager.
 ALERTS = "promtool query instant http://localhost:9090 ALERTS; amtool alert; tail /var/log/pages"
+#: The rule files of all exercises, without their suffix.
 FILES = (
     *("site-down", "node-lost", "no-quorum", "left-over"),
     *("no-device", "recovered", "parked", "half-dead"),
@@ -99,7 +101,8 @@ def _await_servers(lab: Lab) -> bool:
 def _require_loaded(lab: Lab, file: str) -> None:
     """Deploy a new draft. Every Prometheus then runs the file as it is, and all have the same."""
     path, draft = f"{RULES}/{file}.yml", f"/root/{file}.yml"
-    refused = max(lab.each(lambda node: monitoring.deploy(node, file)).values())
+    refusals = lab.each(lambda node: monitoring.deploy(node, file))
+    refused = max(refusals.values())  # empty only if no node has refused the draft
     require(
         not refused,
         expected=f"promtool accepts {draft}",
@@ -113,7 +116,13 @@ def _require_loaded(lab: Lab, file: str) -> None:
     )
 
     def own(node: Node) -> list[dict]:
-        return [r for r in monitoring.rules(node) if (r["file"], r["type"]) == (file, "alerting")]
+        rules = monitoring.rules(node)
+        return [rule for rule in rules if rule["file"] == file and rule["type"] == "alerting"]
+
+    def summarize_alerts(node: Node) -> tuple[str, ...]:
+        return tuple(f"{rule['query']} for {rule['duration']}" for rule in own(node))
+
+    not_loaded = f"Prometheus has not loaded {path} since its last change"
 
     def problem(node: Node) -> str:
         written = node.run("stat --format %%Y %s", path)
@@ -123,7 +132,7 @@ def _require_loaded(lab: Lab, file: str) -> None:
             return f"`deploy-rules` has not installed your last change of {draft}"
         loaded = monitoring.get(node, "Prometheus", "v1/status/runtimeinfo")["data"]
         if int(written.stdout) > datetime.fromisoformat(loaded["lastConfigTime"]).timestamp():
-            return f"Prometheus has not loaded {path} since its last change"
+            return not_loaded
         for rule in own(node):
             if error := rule.get("lastError"):
                 return f"Prometheus cannot evaluate {rule['name']}: {error}"
@@ -132,16 +141,14 @@ def _require_loaded(lab: Lab, file: str) -> None:
     def await_reload(lab: Lab) -> bool:
         # The cluster is idle while Prometheus reloads, so no other wait would be patient.
         return wait_for(
-            lambda: not any("not loaded" in problem(node) for node in lab), 10, patience=10
+            lambda: not any(problem(node) == not_loaded for node in lab), 10, patience=10
         )
 
     run_drill(await_reload, lab, bool)
     expected = f"Prometheus has loaded the alerts of {path}"
     require_no_problem(lab, problem, expected, f"diff {draft} {path}")
     require_soon(
-        lambda: lab.each(
-            lambda node: tuple(f"{r['query']} for {r['duration']}" for r in own(node))
-        ),
+        lambda: lab.each(summarize_alerts),
         all_equal,
         expected="the same rules on every node",
         command=f"cat {path}",

@@ -1,7 +1,7 @@
 """Judge the rules of one file during a drill: they page in time, and only for a cause.
 
-We take the series of the cluster before the fault, and once it has settled with the fault. A replay
-of these says when the rules fire. The pager's record says whether the page arrives.
+We take the series of the cluster before the fault, and once it has settled with the fault. A rule
+test with these says when the rules fire. The pager's record says whether the page arrives.
 """
 
 import math
@@ -20,7 +20,7 @@ from . import monitoring, rule_test
 from .monitoring import RECORD, Labels, Rule, query, written
 from .rule_test import BRIEF, DEADLINE, RuleTest, State
 
-#: Seconds that a busy machine may need for a scrape, or for a page that the replay has promised.
+#: Seconds that a busy machine may need for a scrape, or for a page that a rule test promises.
 PATIENCE = 60
 #: The series that the exporters report, without those about their own processes.
 SCRAPED = '{job!="", __name__=~"up|scrape_.*|probe_.*|ha_cluster_.*"}'
@@ -30,8 +30,12 @@ SCRAPES = ("up", "ha_cluster_scrape_success")
 SLOW = "max_over_time(scrape_duration_seconds[1m]) > 1 unless probe_success"
 #: Ends each answer that the exporter's tools have kept. `flock` waits for a tool that still runs.
 FORGET = "for t in /usr/local/lib/exporter/*; do flock $t rm -f /run/exporter-${t##*/}; done"
+#: The parts of PromQL whose words are no metrics: lists of labels such as `by (node)`, and ranges.
 GROUPING = re.compile(r"\b(by|without|on|ignoring|group_left|group_right) *\([\w, ]*\)|\[[\w:]*\]")
+#: A metric's name (group 1) with its label matchers, unless it is a function. The last alternative
+#: skips a string.
 SELECTOR = re.compile(r'\b([a-zA-Z_][\w:]*+)(\{(?:"(?:\\.|[^"\\])*"|[^"}])*\}|(?! *\())|".*?"')
+#: The words of PromQL that look like a metric's name.
 KEYWORDS = {"and", "or", "unless", "offset", "bool", "Inf", "NaN", "atan2"}
 
 
@@ -118,7 +122,8 @@ class Trial:
             sentence = f"Your alert {_name(seen.in_time)} ends, although the fault goes on."
             raise Miss(sentence, "test the present state, or a silence would outlast the alert")
         names = {alert["alertname"] for alert in seen.in_time}
-        if (wait := min(_wait(one) for one in self.alerts if one["name"] in names)) > DEADLINE:
+        wait = min(_wait(rule) for rule in self.alerts if rule["name"] in names)
+        if wait > DEADLINE:
             sentence = f"Your alert {_name(seen.in_time)} can take {wait:g} s to fire."
             raise Miss(sentence, "shorten the `interval` of its group, or leave that out")
         if seen.after:
@@ -139,7 +144,8 @@ class Trial:
         seen = self._test_rules(state)
         loud = []
         for alert in seen.fired + seen.lasting:
-            if not (silence and silence.items() <= alert.items()):
+            is_silenced = bool(silence) and silence.items() <= alert.items()
+            if not is_silenced:
                 loud.append(alert)
         if loud:
             raise Miss(f"Your alert {_name(loud)} pages, although {situation}.", hint, _lines(loud))
@@ -193,17 +199,19 @@ class Trial:
 
     def _returned(self, selector: str, at: float) -> str:
         found = [value for _, value in query(self.watcher, selector, time=at)]
-        return (
-            f"{len(found)} series with {' or '.join(sorted({*found})[:4])}" if found else "nothing"
-        )
+        if not found:
+            return "nothing"
+        examples = sorted(set(found))[:4]
+        return f"{len(found)} series with {' or '.join(examples)}"
 
 
 def selectors(expression: str) -> list[str]:
     """The selectors of an expression as Prometheus prints it: `up{job="site"}` of `… == 0`."""
     found = []
     for one in SELECTOR.finditer(GROUPING.sub("", expression)):
-        if one[1] and one[1] not in KEYWORDS and one[0] not in found:
-            found.append(one[0])
+        selector, metric = one[0], one[1]
+        if metric and metric not in KEYWORDS and selector not in found:
+            found.append(selector)
     return found
 
 
