@@ -52,7 +52,7 @@ def _list_paths(role: Element, kind: str) -> list[str]:
 
 
 def _reaches_configuration(cib: Element, path: str, denied: list[str]) -> bool:
-    """Whether a `write` on this path reaches the configuration."""
+    """Tell whether a `write` on this path reaches configuration that no `deny` covers."""
     if path in denied:
         return False
     try:

@@ -108,7 +108,7 @@ def find_flaw(node: Node) -> Flaw | None:
 
 
 def _try_agent(box: Sandbox, text: str = "") -> Flaw | None:
-    """With the agent's `text`, also try a start as after a boot."""
+    """Return the first flaw that shows in use. With the agent's `text`, also imitate a boot."""
     flaw = _check_meta_data(box) or _run_tester(box) or _check_port(box)
     if flaw and not flaw.after_death:
         return flaw

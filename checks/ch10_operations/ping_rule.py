@@ -27,7 +27,7 @@ def would_stay_on(node: Node, cib: Element) -> bool:
 
 
 def find_cluster_only_hosts(lab: Lab, node: Node, cib: Element) -> str:
-    """The hosts that this node pings, if all of them are the cluster itself; otherwise empty."""
+    """Return the hosts that this node pings, if all are in the cluster; otherwise nothing."""
     cluster_addresses = {str(lab.virtual_ip), *(str(member.address) for member in lab)}
     hosts = []
     for ping in _list_ping_resources(node, cib):

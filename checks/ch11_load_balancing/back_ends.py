@@ -40,8 +40,8 @@ def sample_servers(lab: Lab) -> set[str | None]:
 
 def missing(lab: Lab) -> dict[str, object]:
     """Return the nodes that get no requests at the virtual IP, each with a remark."""
-    seen = sample_servers(lab)
-    return {node.name: "gets no requests" for node in lab if node.name not in seen}
+    servers = sample_servers(lab)
+    return {node.name: "gets no requests" for node in lab if node.name not in servers}
 
 
 def until_balanced(lab: Lab) -> None:

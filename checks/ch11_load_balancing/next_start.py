@@ -201,7 +201,7 @@ def describe_difference(running: list[str], written: list[str]) -> str:
 
 
 def find_keepalived_difference(node: Node) -> str:
-    """How the running keepalived differs from one that has read the files; empty if it does not."""
+    """Say how the running keepalived differs from one that reads the files now, if it does."""
     if not has_changed_files(node, "keepalived"):
         return ""
     main = "pid=$(systemctl show -P MainPID keepalived); test $pid != 0 || exit"

@@ -158,6 +158,7 @@ def broken_pages(lab: Lab) -> Findings:
 
 
 def _break_pages(lab: Lab, places: Places, victims: tuple[Node, ...]) -> Findings:
+    """Let the `victims` refuse their pages, and return the places that keep using them."""
     healthy = {node.name for node in lab if node not in victims}
     waiting = dict(places)
 

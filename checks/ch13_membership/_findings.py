@@ -1,4 +1,4 @@
-"""What the checks of chapter 13 say after a failure."""
+"""Explain why a check of chapter 13 has failed. `test_13_membership.py` calls these functions."""
 
 from collections.abc import Callable, Mapping
 
@@ -12,17 +12,21 @@ from ..common import corosync_conf
 from ..common.facts import read_service_state
 from ..common.pair import FILE
 from ..common.problem import Problem, explain_on_node
-from .chapter_13 import members, vote_problem
+from .chapter_13 import find_vote_problem, members
 from .member_boot import second_address
-from .quorum_device import RELOAD, SERVER, state
+from .quorum_device import RELOAD, SERVER, describe_unit
 
 
-def _in_nodelist(node: Node) -> list[str]:
+def _read_nodelist(node: Node) -> list[str]:
+    """Return all names, ids and addresses in the `nodelist` of a node's corosync.conf."""
     return [value for _, value in corosync_conf.read_section(node, "nodelist.node")]
 
 
-def _invalid(lab: Lab) -> Finding | None:
-    """Advice to copy and reload would spread a file that corosync refuses."""
+def _explain_invalid_file(lab: Lab) -> Finding | None:
+    """Explain a corosync.conf that corosync refuses; None if it accepts the first node's file.
+
+    This comes before any advice to copy and reload, which would spread the broken file.
+    """
     test = lab[1].run("corosync -t 2>&1")
     errors = [line for line in test.stdout.splitlines() if "parse error" in line]
     if test.ok or not errors:
@@ -34,35 +38,36 @@ def _invalid(lab: Lab) -> Finding | None:
     )
 
 
-def links(node: Node, problem: str) -> Finding | None:
-    """Follow the second link on each member, because either end can break it."""
-    if invalid := _invalid(node.lab):
+def explain_links(node: Node, problem: str) -> Finding | None:
+    """Explain a missing second link. We look at each member, because either end can break it."""
+    if invalid := _explain_invalid_file(node.lab):
         return invalid
-    nodes = [one for one in members(node.lab) if one.state == "running"]
-    if node.lab[2].name in _in_nodelist(node):  # it has not retired yet
+    nodes = [member for member in members(node.lab) if member.state == "running"]
+    if node.lab[2].name in _read_nodelist(node):  # it has not retired yet
         nodes.append(node.lab[2])
-    for one in nodes:
-        peer = second_address(nodes[-1] if one is nodes[0] else nodes[0])
-        route = one.run("ip route get %s", peer)
+    for member in nodes:
+        peer = second_address(nodes[-1] if member is nodes[0] else nodes[0])
+        route = member.run("ip route get %s", peer)
         if not route.ok or " via " in route.stdout:
             return Finding(
-                f"{one.name} has no direct route to {peer}, so the second link is down.",
+                f"{member.name} has no direct route to {peer}, so the second link is down.",
                 "restore its route to 10.0.1.0/24, which comes with the address "
-                f"{second_address(one)}/24",
+                f"{second_address(member)}/24",
                 command="ip route; ip -brief address",
             )
     return explain_on_node(node, problem)
 
 
-def newcomer(new: Node, seen: Mapping[str, object]) -> Finding | None:
-    if seen["ready"] and isinstance(seen["at boot"], Problem):
-        return explain_on_node(new, seen["at boot"])
-    return _invalid(new.lab)
+def explain_newcomer(new: Node, view: Mapping[str, object]) -> Finding | None:
+    """Explain why the third node is no ready member, or would not be one after a boot."""
+    if view["ready"] and isinstance(view["at boot"], Problem):
+        return explain_on_node(new, view["at boot"])
+    return _explain_invalid_file(new.lab)
 
 
-def listed_in_file(node: Node, old: Node, its_own: set[str]) -> Finding | None:
-    """Explain a corosync.conf that has the name or an address of the retired node."""
-    if its_own.isdisjoint(_in_nodelist(node)):
+def explain_listed_in_file(node: Node, old: Node, traces: set[str]) -> Finding | None:
+    """Explain a corosync.conf that has one of `traces`: the name and addresses of `old`."""
+    if traces.isdisjoint(_read_nodelist(node)):
         return None
     return Finding(
         f"On {node.name}, corosync.conf still has the name or an address of {old.name}.",
@@ -72,7 +77,8 @@ def listed_in_file(node: Node, old: Node, its_own: set[str]) -> Finding | None:
     )
 
 
-def slow_link(lab: Lab) -> Finding:
+def explain_slow_link(lab: Lab) -> Finding:
+    """Explain a member that was lost with link 0, although link 1 still worked."""
     last, values = members(lab)[-1], corosync.cmap(lab[1])
     token = corosync.timeouts(values)[0]
     options = corosync_conf.read_section(lab[1], "totem.interface")
@@ -91,8 +97,8 @@ def slow_link(lab: Lab) -> Finding:
     return Finding(sentence, hint, command="corosync-cmapctl | grep -E 'knet_ping|totem.token '")
 
 
-def alone(node: Node, problem: str) -> Finding:
-    """Why a member could not serve without the other one."""
+def explain_no_takeover(node: Node, problem: str) -> Finding:
+    """Explain why a member could not serve without the other one."""
     cib = pacemaker.cib(node)
     rules = {
         one
@@ -108,16 +114,16 @@ def alone(node: Node, problem: str) -> Finding:
     return Finding(sentence, hint, command="crm configure show; crm_simulate -sL")
 
 
-def no_vote(lab: Lab) -> Finding | None:
+def explain_no_vote(lab: Lab) -> Finding | None:
     """Explain a vote that is not back after a restart of the server and the clients."""
     if read_service_state(lab[2], SERVER) != "active":
-        return explain_on_node(lab[2], state(lab[2], SERVER))
-    return lasting(lab, vote_problem)
+        return explain_on_node(lab[2], describe_unit(lab[2], SERVER))
+    return explain_first_problem(lab, find_vote_problem)
 
 
-def lasting(lab: Lab, problem: Callable[[Node], str]) -> Finding | None:
+def explain_first_problem(lab: Lab, find_problem: Callable[[Node], str]) -> Finding | None:
     """Ask the members again for a problem that a drill has found, and explain the first one."""
     for node in members(lab):
-        if seen := problem(node):
-            return explain_on_node(node, seen)
+        if problem := find_problem(node):
+            return explain_on_node(node, problem)
     return None

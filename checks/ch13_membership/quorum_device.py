@@ -1,4 +1,4 @@
-"""What the client and the server of a quorum device say (corosync-qdevice(8), corosync-qnetd(8)).
+"""Query the client and the server of a quorum device (corosync-qdevice(8), corosync-qnetd(8)).
 
 Their tools have no output for programs, so the parsers read the lines for people.
 """
@@ -33,47 +33,47 @@ fi"""
 
 
 def parse_status(text: str) -> dict[str, str]:
-    """Name -> value, from the output of `corosync-qdevice-tool -sv`."""
+    """Return name -> value, from the output of `corosync-qdevice-tool -sv`."""
     return dict(re.findall(r"(?m)^(\w[^:\n]*):\t+(.*)$", text))
 
 
 def parse_votes(text: str) -> str:
-    """The total and the expected votes, from `corosync-quorumtool -s`: `2 of 3`."""
-    found = [re.search(rf"^{name} votes: +(\d+)", text, re.M) for name in ("Total", "Expected")]
-    return " of ".join(one[1] for one in found if one) or "no answer"
+    """Return the total and the expected votes in `corosync-quorumtool -s`, as in `2 of 3`."""
+    matches = [re.search(rf"^{name} votes: +(\d+)", text, re.M) for name in ("Total", "Expected")]
+    return " of ".join(match[1] for match in matches if match) or "no answer"
 
 
 def parse_own_votes(text: str) -> str:
-    """The votes of the device alone, from `corosync-quorumtool -s`. Its row has the node id 0."""
-    found = re.search(r"^ +0 +(\d+) ", text, re.M)
-    return found[1] if found else "0"
+    """Return the votes of the device in `corosync-quorumtool -s`. Its row has the node id 0."""
+    row = re.search(r"^ +0 +(\d+) ", text, re.M)
+    return row[1] if row else "0"
 
 
 def parse_clients(text: str) -> list[str]:
-    """The node ids in the output of `corosync-qnetd-tool -l`."""
+    """Return the node ids in the output of `corosync-qnetd-tool -l`."""
     return re.findall(r"(?m)^ +Node ID (\d+):$", text)
 
 
-def status(member: Node) -> dict[str, str]:
-    """What a member's client says about itself; empty if it does not run."""
+def read_client_status(member: Node) -> dict[str, str]:
+    """Return what a member's client says about itself; empty if it does not run."""
     return parse_status(member.run("corosync-qdevice-tool -sv").stdout)
 
 
-def quorum(member: Node) -> str:
-    """The output of `corosync-quorumtool -s`; empty if corosync does not answer."""
+def run_quorumtool(member: Node) -> str:
+    """Return the output of `corosync-quorumtool -s`; empty if corosync does not answer."""
     return corosync.run_promptly(member, "corosync-quorumtool -s").stdout
 
 
-def state(node: Node, unit: str) -> str:
-    """The state of a unit, with the error in its journal that explains it."""
+def describe_unit(node: Node, unit: str) -> str:
+    """Return the state of a unit, with the error in its journal that explains it."""
     errors = node.run(ERRORS, unit).stdout.strip().splitlines()
-    seen = f"{unit} is {read_service_state(node, unit)}"
+    text = f"{unit} is {read_service_state(node, unit)}"
     if not errors:
-        return seen
-    seen += f" (journal: {errors[0].strip()})"
+        return text
+    text += f" (journal: {errors[0].strip()})"
     if "NSS" in errors[0]:
         return Problem(
-            seen,
+            text,
             "NSS keeps the certificates in a folder `nssdb`; make sure that it exists, and that "
             f"the daemon's user can read its files, then restart {unit}",
             "`corosync-qnetd-certutil -i` makes one if the server has none; the members then need "
@@ -81,33 +81,33 @@ def state(node: Node, unit: str) -> str:
             "ls -lR /etc/corosync/q*",
         )
     return Problem(
-        seen,
+        text,
         f"correct what its journal on {node.name} reports, and restart {unit}",
         f"after several failures, systemd needs `systemctl reset-failed {unit}` first",
         f"journalctl -u {unit} -n 20",
     )
 
 
-def database(node: Node, unit: str) -> str:
-    """The NSS database that a daemon would open at its next start."""
+def find_nss_database(node: Node, unit: str) -> str:
+    """Return the NSS database that a daemon would open at its next start."""
     text = node.run("systemctl cat %s; cat /etc/default/%s", unit, unit).stdout
-    named = re.findall(r"""(?m)^[^#\n]*nss_db_dir=([^\s,"']+)""", text)
-    return named[-1] if named else DATABASES[unit]
+    paths = re.findall(r"""(?m)^[^#\n]*nss_db_dir=([^\s,"']+)""", text)
+    return paths[-1] if paths else DATABASES[unit]
 
 
-def certificate_problem(member: Node, server: Node) -> str:
-    """Why the server would not accept a member's client; empty if it would."""
+def find_certificate_problem(member: Node, server: Node) -> str:
+    """Say why the server would not accept a member's client; empty if it would."""
     if not member.run("test -x /usr/sbin/%s", CLIENT).ok:
         return f"{CLIENT} is not installed"
-    own = database(member, CLIENT)
-    subject = re.search(r'Subject: "CN=([^",]+)', member.run(CERTIFICATE, own).stdout)
+    client_database = find_nss_database(member, CLIENT)
+    subject = re.search(r'Subject: "CN=([^",]+)', member.run(CERTIFICATE, client_database).stdout)
     if not subject:
         return "the client has no certificate"
     cluster = corosync.cmap(member).get("totem.cluster_name")
     if subject[1] != cluster:
         return f"the certificate is for {subject[1]}, but cluster_name is {cluster or 'not set'}"
-    exported = member.check_output(f"{CERTIFICATE} -a", own)
-    if not server.run(TRUSTED, database(server, SERVER), input=exported.encode()).ok:
+    exported = member.check_output(f"{CERTIFICATE} -a", client_database)
+    if not server.run(TRUSTED, find_nss_database(server, SERVER), input=exported.encode()).ok:
         return Problem(
             f"the client has a certificate that the server on {server.name} does not trust",
             f"the server's present authority must sign it, so remove {DATABASES[CLIENT]} on both "
@@ -117,16 +117,16 @@ def certificate_problem(member: Node, server: Node) -> str:
     return ""
 
 
-def vote_problem(member: Node, server: Node, all_votes: str) -> str:
-    """Why a member does not count one vote from this server; empty if it does."""
-    cmap, client = corosync.cmap(member), status(member)
+def find_vote_problem(member: Node, server: Node, all_votes: str) -> str:
+    """Say why a member does not count one vote from this server; empty if it does."""
+    cmap, client = corosync.cmap(member), read_client_status(member)
     if "quorum.device.model" not in cmap:
         return "corosync runs without `model` in a section `device` of `quorum`"
     if not client:
-        return state(member, CLIENT)
+        return describe_unit(member, CLIENT)
     host = client.get("QNetd host", "its server")
     if client.get("State") != "Connected":
-        return f"the client has no connection to {host}, and {state(member, CLIENT)}"
+        return f"the client has no connection to {host}, and {describe_unit(member, CLIENT)}"
     served = parse_clients(server.run("corosync-qnetd-tool -l").stdout)
     if client.get("Node ID") not in served:
         return Problem(
@@ -134,17 +134,17 @@ def vote_problem(member: Node, server: Node, all_votes: str) -> str:
             f"set `host` in the section `net` to the address of {server.name}, {RELOAD}; restart "
             "the clients",
         )
-    text = quorum(member)
-    votes, own = parse_votes(text), parse_own_votes(text)
-    seen = f"corosync counts {votes} votes, {own} from the device"
-    if own != "1":
+    text = run_quorumtool(member)
+    votes, device_votes = parse_votes(text), parse_own_votes(text)
+    counted = f"corosync counts {votes} votes, {device_votes} from the device"
+    if device_votes != "1":
         return Problem(
-            seen,
+            counted,
             "each member and the device must give exactly one: compare `votes` of the device in "
             "corosync.conf; after a change, reload corosync, and restart the clients",
             command="corosync-quorumtool -s; grep -E 'votes|algorithm' /etc/corosync/corosync.conf",
         )
-    return "" if votes == all_votes else seen
+    return "" if votes == all_votes else counted
 
 
 def restart(node: Node, unit: str) -> None:

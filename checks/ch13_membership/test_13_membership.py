@@ -65,8 +65,8 @@ def test_healthy(lab: Lab) -> None:
 def test_links(lab: Lab) -> None:
     """The members reach each other over two links"""
 
-    def problem(node: Node) -> str:
-        count = chapter_13.links(node)
+    def find_problem(node: Node) -> str:
+        count = chapter_13.count_links(node)
         used = [address for address, _ in corosync.parse_sockets(node.run("ss -Hunap").stdout)]
         second = member_boot.second_address(node)
         if second not in used:
@@ -75,7 +75,12 @@ def test_links(lab: Lab) -> None:
 
     expected = "2 connected links to each other member, one of them over the new addresses"
     require_no_problem(
-        members(lab), problem, expected, "corosync-cfgtool -s", "membership", says=_findings.links
+        members(lab),
+        find_problem,
+        expected,
+        "corosync-cfgtool -s",
+        "membership",
+        says=_findings.explain_links,
     )
 
 
@@ -89,7 +94,7 @@ def test_newcomer(lab: Lab) -> None:
     """The third node is a member again, with the id 4, and starts the cluster at boot"""
     first, new = lab[1], lab[3]
 
-    def view() -> dict[str, object]:
+    def read_view() -> dict[str, object]:
         entries = pacemaker.cib(first).iterfind(f"./configuration/nodes/node[@uname='{new.name}']")
         return {
             "its ids in the CIB": [entry.get("id") for entry in entries],
@@ -99,12 +104,12 @@ def test_newcomer(lab: Lab) -> None:
 
     want = {"its ids in the CIB": ["4"], "ready": True, "at boot": "pacemaker"}
     require_soon(
-        view,
-        lambda seen: seen == want,
+        read_view,
+        lambda view: view == want,
         within="election",
         expected=f"{new.name} is ready, has only the id 4, and starts pacemaker at boot",
         command="crm_node --list",
-        says=lambda seen: _findings.newcomer(new, seen),
+        says=lambda view: _findings.explain_newcomer(new, view),
     )
 
 
@@ -117,9 +122,9 @@ def test_newcomer(lab: Lab) -> None:
 def test_retired(lab: Lab) -> None:
     """The second node has left, and the cluster has forgotten it"""
     old = lab[2]
-    its_own = {old.name, str(old.address), member_boot.second_address(old)}
+    traces = {old.name, str(old.address), member_boot.second_address(old)}
 
-    def remembered(node: Node) -> list[str]:
+    def list_places_with_trace(node: Node) -> list[str]:
         loaded = [value for key, value in corosync.cmap(node).items() if key.startswith("nodelist")]
         in_file = [value for _, value in corosync_conf.read_section(node, "nodelist.node")]
         entries = pacemaker.cib(node).iterfind("./configuration/nodes/node")
@@ -129,36 +134,40 @@ def test_retired(lab: Lab) -> None:
             "the CIB": [entry.get("uname", "") for entry in entries],
             "pacemaker's list of nodes": node.run("crm_node --list").stdout.split(),
         }
-        return [place for place, words in places.items() if its_own & set(words)]
+        return [place for place, words in places.items() if traces & set(words)]
 
-    found = [f"it runs {name}" for name in ("corosync", "pacemakerd") if old.runs(name)]
+    problems = [f"it runs {name}" for name in ("corosync", "pacemakerd") if old.runs(name)]
     in_corosync = {"the running corosync", "corosync.conf"}
-    if not found and all(in_corosync.isdisjoint(remembered(one)) for one in members(lab)):
+    if not problems and all(
+        in_corosync.isdisjoint(list_places_with_trace(member)) for member in members(lab)
+    ):
         needs_met()
-    found += [f"it starts {name} at boot" for name in search_boot_scripts(old, STARTS_THE_CLUSTER)]
-    with hinted(lambda: _pulled_in(old)):
+    problems += [
+        f"it starts {name} at boot" for name in search_boot_scripts(old, STARTS_THE_CLUSTER)
+    ]
+    with hinted(lambda: _hint_at_enabled_client(old)):
         require(
-            not found,
+            not problems,
             expected=f"{old.name} runs neither corosync nor pacemaker, now or after a boot",
-            observed=found,
+            observed=problems,
             command="systemctl status corosync; systemctl list-dependencies --reverse corosync",
             says=lambda: Finding(
-                f"{old.name} must leave the cluster for good, but {listed(found)}.",
+                f"{old.name} must leave the cluster for good, but {listed(problems)}.",
                 f"stop and disable both pacemaker and corosync on {old.name}",
                 "run `systemctl disable --now pacemaker corosync` there",
             ),
         )
     require_no_problem(
         members(lab),
-        lambda node: [f"{place} has it" for place in remembered(node)],
+        lambda node: [f"{place} has it" for place in list_places_with_trace(node)],
         f"no trace of {old.name}",
         "crm_node -l",
-        says=lambda node, _: _findings.listed_in_file(node, old, its_own),
+        says=lambda node, _: _findings.explain_listed_in_file(node, old, traces),
     )
 
 
-def _pulled_in(node: Node) -> str:
-    """A hint for the device's client on a node that is no member."""
+def _hint_at_enabled_client(node: Node) -> str:
+    """Return a hint if the device's client starts corosync on a node that is no member."""
     if not node.run("systemctl is-enabled %s", CLIENT).ok:
         return ""
     return (
@@ -177,17 +186,17 @@ def test_arbiter(lab: Lab) -> None:
     """The second node runs the server, and the members have their certificate"""
     server = lab[2]
     with suppress(StudentError):
-        problems = [quorum_device.certificate_problem(node, server) for node in members(lab)]
+        problems = [quorum_device.find_certificate_problem(node, server) for node in members(lab)]
         if read_service_state(server, SERVER) == "active" and not any(problems):
             needs_met()
 
-    def problem() -> str:
+    def find_server_problem() -> str:
         if read_service_state(server, SERVER) != "active":
-            return quorum_device.state(server, SERVER)
+            return quorum_device.describe_unit(server, SERVER)
         return find_boot_problem(server, f"{SERVER}.service")
 
     require_soon(
-        problem,
+        find_server_problem,
         lambda text: not text,
         expected=f"{server.name} runs {SERVER}, and starts it at boot",
         command=f"systemctl status {SERVER}",
@@ -195,7 +204,7 @@ def test_arbiter(lab: Lab) -> None:
     )
     require_no_problem(
         members(lab),
-        lambda node: quorum_device.certificate_problem(node, server),
+        lambda node: quorum_device.find_certificate_problem(node, server),
         "the client, and a certificate from this server for the cluster's name in corosync.conf",
         CERTIFICATE % quorum_device.DATABASES[CLIENT],
     )
@@ -211,9 +220,9 @@ def test_arbiter(lab: Lab) -> None:
 )
 def test_vote(lab: Lab) -> None:
     """Each member counts the vote of the device"""
-    expected = f"{chapter_13.all_votes(lab)} votes, 1 from the device on {lab[2].name}"
+    expected = f"{chapter_13.format_all_votes(lab)} votes, 1 from the device on {lab[2].name}"
     command = "corosync-quorumtool -s; corosync-qdevice-tool -s"
-    require_no_problem(members(lab), chapter_13.vote_problem, expected, command, "membership")
+    require_no_problem(members(lab), chapter_13.find_vote_problem, expected, command, "membership")
 
 
 @check(
@@ -226,23 +235,23 @@ def test_vote(lab: Lab) -> None:
 def test_tls(lab: Lab) -> None:
     """The members insist on TLS"""
 
-    def problem(node: Node) -> str:
-        running = quorum_device.status(node).get("TLS", "unknown")
+    def find_problem(node: Node) -> str:
+        running = quorum_device.read_client_status(node).get("TLS", "unknown")
         in_file = dict(corosync_conf.read_section(node, "quorum.device.net")).get("tls", "no value")
         if running == "Required" and in_file.lower() == "required":
             return ""
-        seen = f"the running client has TLS: {running}, and corosync.conf has {in_file} for `tls`"
+        text = f"the running client has TLS: {running}, and corosync.conf has {in_file} for `tls`"
         if in_file.lower() == "required":
-            return seen
+            return text
         return Problem(
-            seen,
+            text,
             "in the section `net`, give `tls` the value that makes TLS mandatory, which "
             f"corosync-qdevice(8) names; {quorum_device.RELOAD}, then restart the clients",
             "write `tls: required`",
         )
 
     expected = "TLS: Required, now and after the next start"
-    require_no_problem(members(lab), problem, expected, "corosync-qdevice-tool -sv")
+    require_no_problem(members(lab), find_problem, expected, "corosync-qdevice-tool -sv")
 
 
 @pytest.fixture(scope="module")
@@ -266,7 +275,7 @@ def test_link_fails(lab: Lab, link_lost: bool) -> None:
         expected=expected,
         observed="one has left",
         command="corosync-cfgtool -s",
-        says=lambda: _findings.slow_link(lab),
+        says=lambda: _findings.explain_slow_link(lab),
     )
 
 
@@ -274,7 +283,7 @@ def test_link_fails(lab: Lab, link_lost: bool) -> None:
 def split(lab: Lab) -> Split:
     """The tie breaker always picks the same side. So prove first that either side could go on."""
 
-    def other(node: Node) -> Node:
+    def get_peer(node: Node) -> Node:
         return next(member for member in members(lab) if member is not node)
 
     require(
@@ -291,19 +300,19 @@ def split(lab: Lab) -> Split:
     )
     require_no_problem(
         members(lab),
-        lambda node: survivor.find_fencing_problem(node, other(node)),
+        lambda node: survivor.find_fencing_problem(node, get_peer(node)),
         "each member could fence the other one",
         "fence_xvm -o status -H NAME; crm configure show",
         "membership",
-        says=lambda node, seen: explain_cannot_fence(node, other(node), seen),
+        says=lambda node, problem: explain_cannot_fence(node, get_peer(node), problem),
     )
     require_no_problem(
         members(lab),
-        lambda node: survivor.find_takeover_problem(node, other(node)),
+        lambda node: survivor.find_takeover_problem(node, get_peer(node)),
         "each member could serve the page without the other one",
         "crm configure show",
         "membership",
-        says=_findings.alone,
+        says=_findings.explain_no_takeover,
     )
     # A wrong statusurl has cost its point in chapter 05, and the survivor serves with it.
     serves = wraps(could_serve)(partial(could_serve, status_page=False))
@@ -341,7 +350,7 @@ def test_returns(lab: Lab, split: Split) -> None:
         expected="both members are ready again, with two links and all votes",
         observed=split.after,
         command="corosync-quorumtool -s; corosync-cfgtool -s",
-        says=lambda: _findings.lasting(lab, chapter_13.return_problem),
+        says=lambda: _findings.explain_first_problem(lab, chapter_13.find_return_problem),
     )
     require(
         not split.next_boot,
@@ -349,15 +358,15 @@ def test_returns(lab: Lab, split: Split) -> None:
         f"and {CLIENT}",
         observed=split.next_boot,
         command=f"ifquery --list; systemctl is-enabled pacemaker {CLIENT}; corosync-cmapctl",
-        says=lambda: _findings.lasting(lab, member_boot.next_boot_problem),
+        says=lambda: _findings.explain_first_problem(lab, member_boot.find_next_boot_problem),
     )
     require_soon(
-        lambda: lab.each(member_boot.shared, members(lab)),
+        lambda: lab.each(member_boot.describe_shared_settings, members(lab)),
         all_equal,
         expected="the same key and config_version on both members",
         command="sha256sum /etc/corosync/authkey; corosync-cmapctl totem.config_version",
-        says=lambda seen: Finding(
-            f"The members differ in corosync's key or `config_version` ({describe(seen)}).",
+        says=lambda by_node: Finding(
+            f"The members differ in corosync's key or `config_version` ({describe(by_node)}).",
             "give both the same key and corosync.conf, or a member that boots cannot join",
         ),
     )
@@ -367,7 +376,7 @@ def test_returns(lab: Lab, split: Split) -> None:
         expected="the vote is back after a restart of the server and of both clients",
         observed=lacking,
         command=f"systemctl status {SERVER} {CLIENT}",
-        says=lambda: _findings.no_vote(lab),
+        says=lambda: _findings.explain_no_vote(lab),
     )
 
 

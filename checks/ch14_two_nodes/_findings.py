@@ -1,4 +1,4 @@
-"""What the checks of chapter 14 say after a failure."""
+"""Explain why a check of chapter 14 has failed. `test_14_two_nodes.py` calls these functions."""
 
 from collections.abc import Mapping
 
@@ -19,7 +19,8 @@ from .fence_race import LONGEST_OUTAGE
 DELAYS = "pcs config | grep -E 'Resource:|Group:|priority|delay'"
 
 
-def login(lab: Lab, lines: list[str]) -> Finding:
+def explain_login(lab: Lab, lines: list[str]) -> Finding:
+    """Explain why pcs cannot use both nodes. `lines` is the output of `pcs pcsd status`."""
     lacking = listed(node.name for node in members(lab) if f"{node.name}: Online" not in lines)
     if any(line.endswith("Offline") for line in lines):
         return Finding(f"pcs on {lab[1].name} cannot reach pcsd on {lacking}.")
@@ -35,33 +36,39 @@ def login(lab: Lab, lines: list[str]) -> Finding:
     return Finding(f"pcs on {lab[1].name} is not logged in to {lacking}.")
 
 
-def created(node: Node, seen: Mapping[str, object], want: Mapping[str, object]) -> Finding:
+def explain_wrong_file(
+    node: Node, in_file: Mapping[str, object], want: Mapping[str, object]
+) -> Finding:
+    """Explain a corosync.conf whose name, nodes or token differ from those in `want`."""
     other = pair.get_peer(node)
-    theirs = dict(corosync_conf.read_section(other, "totem")) if other.state == "running" else {}
-    name = theirs.get("cluster_name")
+    peer_totem = (
+        dict(corosync_conf.read_section(other, "totem")) if other.state == "running" else {}
+    )
+    name = peer_totem.get("cluster_name")
     hint = "`pcs cluster setup` takes the cluster's name, then both nodes, then `totem` options"
-    if not any(seen.values()):
+    if not any(in_file.values()):
         there = f', but {other.name} has one for a cluster called "{name}"' if name else ""
         sentence = f"{node.name} has no corosync.conf{there}."
     else:
         wrong = []
         for key, value in want.items():
-            if seen[key] != value:
-                actual = f"the {key} {describe(seen[key])}" if seen[key] else f"no {key}"
+            if in_file[key] != value:
+                actual = f"the {key} {describe(in_file[key])}" if in_file[key] else f"no {key}"
                 wrong.append(f"{actual} instead of {describe(value)}")
         sentence = f"On {node.name}, corosync.conf has {', and '.join(wrong)}."
-    if (name, theirs.get("token")) == (want["name"], want["token"]):
+    if (name, peer_totem.get("token")) == (want["name"], want["token"]):
         nodes = corosync_conf.read_section(other, "nodelist.node")
         if sorted(value for option, value in nodes if option == "name") == want["nodes"]:
             hint = f"the file on {other.name} is right, so copy it to {node.name}"
     return Finding(sentence, hint, "`pcs cluster setup --help` shows the order of the arguments")
 
 
-def started(node: Node, problem: str) -> Finding | None:
-    for one in members(node.lab):
-        if read_service_state(one, "pacemaker") == "inactive":
+def explain_not_started(node: Node, problem: str) -> Finding | None:
+    """Explain a member that is not ready, first of all by a cluster that nobody has started."""
+    for member in members(node.lab):
+        if read_service_state(member, "pacemaker") == "inactive":
             return Finding(
-                f"The cluster does not run on {one.name}.",
+                f"The cluster does not run on {member.name}.",
                 "start it on both nodes; without `--all`, pcs acts only on the node where you type",
                 "run `pcs cluster start --all`",
                 "systemctl status corosync pacemaker",
@@ -69,7 +76,8 @@ def started(node: Node, problem: str) -> Finding | None:
     return explain_on_node(node, problem)
 
 
-def page(node: Node) -> Finding | None:
+def explain_no_page(node: Node) -> Finding | None:
+    """Explain a missing page by a missing or disabled resource, or by a lack of quorum."""
     status = pacemaker.status(node)
     if absent := [name for name in (ADDRESS, WEB) if name not in status.resources]:
         return Finding(
@@ -103,18 +111,18 @@ def explain_group(grouped: list[str]) -> Finding:
     )
 
 
-def _settings(cib: Element, *names: str) -> str:
-    """Each of these options in the configuration, with the resource that has it."""
-    found = []
-    for one in cib.iterfind("./configuration//nvpair"):
-        if one.get("name") in names:
-            owners = [above.get("id") for above in one.iterancestors("primitive", "group")]
+def _quote_settings(cib: Element, *names: str) -> str:
+    """Quote each of these options in the configuration, with the resource that has it."""
+    texts = []
+    for nvpair in cib.iterfind("./configuration//nvpair"):
+        if nvpair.get("name") in names:
+            owners = [above.get("id") for above in nvpair.iterancestors("primitive", "group")]
             where = f" on {owners[0]}" if owners else ""
-            found.append(f"`{one.get('name')}={one.get('value', '')}`{where}")
-    return listed(found)
+            texts.append(f"`{nvpair.get('name')}={nvpair.get('value', '')}`{where}")
+    return listed(texts)
 
 
-def preferences(cib: Element) -> str:
+def describe_preferences(cib: Element) -> str:
     """Put each location constraint into words; one with a rule or a pattern gets only its id."""
     texts = []
     for constraint in pacemaker.constraints(cib):
@@ -127,25 +135,29 @@ def preferences(cib: Element) -> str:
     return listed(texts)
 
 
-def moves(node: Node, cib: Element) -> Finding:
+def explain_move_back(node: Node, cib: Element) -> Finding:
+    """Explain a site that would leave this node, because a preference outweighs its stickiness."""
     return Finding(
         add_cause(
             f"The site would leave {node.name} as soon as {pair.get_peer(node).name} is ready.",
-            f"the stickiness ({_settings(cib, 'resource-stickiness')}) does not outweigh the "
-            f"preference ({preferences(cib)})",
+            f"the stickiness ({_quote_settings(cib, 'resource-stickiness')}) does not outweigh the "
+            f"preference ({describe_preferences(cib)})",
         ),
         "let the stickiness outweigh the preference; without a score, `prefers` means INFINITY",
         "a group adds up the stickiness of its members",
     )
 
 
-def _delays(lab: Lab) -> str:
+def _quote_delays(lab: Lab) -> str:
     names = ("priority-fencing-delay", "pcmk_delay_base", "pcmk_delay_max", "delay")
-    return _settings(pacemaker.cib(lab[1]), *names)
+    return _quote_settings(pacemaker.cib(lab[1]), *names)
 
 
-def head_start(node: Node, problem: str) -> Finding | None:
-    """During the diagnosis, do not name the priority that the student must find."""
+def explain_head_start(node: Node, problem: str) -> Finding | None:
+    """Explain why the serving node could lose the race.
+
+    During the diagnosis, this does not name the priority that the student must find.
+    """
     if isinstance(problem, Problem):
         return explain_on_node(node, problem)
     if is_diagnosis_running(node.lab):
@@ -157,22 +169,23 @@ def head_start(node: Node, problem: str) -> Finding | None:
     return Finding(
         f"The serving node can lose the race: {problem}.",
         "the site's `priority` must exceed that of the fence devices, which count for their node, "
-        f"too; the priorities are: {_settings(pacemaker.cib(node), 'priority')}",
+        f"too; the priorities are: {_quote_settings(pacemaker.cib(node), 'priority')}",
         "`pcs stonith meta DEVICE priority=` removes a device's priority",
         DELAYS,
     )
 
 
-def lost_race(lab: Lab, problem: str) -> Finding:
+def explain_lost_race(lab: Lab, problem: str) -> Finding:
     return Finding(
         f"When the link was cut, {problem}.",
         f"{pair.USE_PRIORITY_DELAY}, whereas a device's delay protects a fixed node; "
-        f"your delays are: {_delays(lab)}",
+        f"your delays are: {_quote_delays(lab)}",
         command=DELAYS,
     )
 
 
-def fence_loop(lab: Lab, problem: str) -> Finding:
+def explain_fence_loop(lab: Lab, problem: str) -> Finding:
+    """Explain a loser that had quorum after its boot, or did not join again."""
     for node in members(lab):
         if ("wait_for_all", "0") in corosync_conf.read_section(node, "quorum"):
             return Finding(
@@ -183,14 +196,14 @@ def fence_loop(lab: Lab, problem: str) -> Finding:
     return Finding(f"{problem}.")
 
 
-def late_takeover(lab: Lab, problem: str) -> Finding:
+def explain_late_takeover(lab: Lab, problem: str) -> Finding:
     sentence = f"After the serving node's death, {problem}."
     if pair.missing(lab):
         return Finding(sentence, command="pcs status --full")
     return Finding(
         sentence,
         f"the limit is {LONGEST_OUTAGE} s, and the survivor waits for all delays before it fences, "
-        f"so shorten them: {_delays(lab)}",
+        f"so shorten them: {_quote_delays(lab)}",
         f"the head start must stay above {pair.HANDICAP} s",
         DELAYS,
     )

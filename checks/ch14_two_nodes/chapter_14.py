@@ -1,4 +1,7 @@
-"""What chapter 14 does behind its cells. The drills are in `fence_race.py`."""
+"""The code behind the cells of chapter 14: its hooks, and the fault of its diagnosis.
+
+The notebook has this module as `tools`. The drills of the checks are in `fence_race.py`.
+"""
 
 from contextlib import suppress
 
@@ -14,7 +17,7 @@ from ..trouble import Trouble
 from .experiments import EXPERIMENTS as EXPERIMENTS
 from .power import (
     ALONE,
-    OURS,
+    IS_OUR_CLUSTER,
     fail_and_boot_first,
     require_empty_nodes,
 )
@@ -30,8 +33,8 @@ BEFORE = "/var/lib/halab-priority-{}"
 
 
 def begun(lab: Lab) -> bool:
-    """Whether the lab has the cluster of this chapter."""
-    return lab[1].state == "running" and lab[1].run(OURS).ok
+    """Tell whether the lab has the cluster of this chapter."""
+    return lab[1].state == "running" and lab[1].run(IS_OUR_CLUSTER).ok
 
 
 def start_fence_device(lab: Lab) -> None:
@@ -40,34 +43,38 @@ def start_fence_device(lab: Lab) -> None:
 
 
 def booted(lab: Lab) -> None:
-    """Both members start by themselves, and further nodes have no cluster."""
+    """Do nothing after a reset: both members start by themselves, and others have no cluster."""
 
 
 # -- a second try ----------------------------------------------------------------------------------
 
 
 def before_try(lab: Lab, exercise: str) -> None:
-    """Take back what the exercise's record cannot name: a whole cluster, or its quorum."""
+    """Undo what halab's usual undo of a try cannot: a whole cluster, a cut link, or quorum."""
     first = lab[1]
     if exercise == "pair":
         _destroy_last_try(lab)
     elif exercise == "head-start":
         undo_experiments(lab)  # a link that is still cut would turn a right answer red
-    elif exercise == "alone" and first.run("test -e %s", ALONE).ok and not _still_waits(lab):
+    elif exercise == "alone" and first.run("test -e %s", ALONE).ok and not _is_still_waiting(lab):
         print(f"{first.name} no longer waits for the other node, so we repeat the power failure.")
         first.check_output("sync")
         fail_and_boot_first(lab)
 
 
 def _destroy_last_try(lab: Lab) -> None:
-    """Ask each node, because a mistyped command can make a cluster without the first one."""
-    used = tuple(node for node in lab if node.state == "running" and node.run(OURS).ok)
+    """Destroy this chapter's cluster on each node that has it.
+
+    We ask every node, because a mistyped command can make a cluster without the first one.
+    """
+    used = tuple(node for node in lab if node.state == "running" and node.run(IS_OUR_CLUSTER).ok)
     if used:
         lab.each(lambda node: node.check_output("pcs cluster destroy", timeout=120), used)
         print("Destroyed the cluster of your last try. Run all cells below this one again.")
 
 
-def _still_waits(lab: Lab) -> bool:
+def _is_still_waiting(lab: Lab) -> bool:
+    """Tell whether the first node still waits for the second one, without quorum."""
     first, second = members(lab)
     with suppress(StudentError):
         return not corosync.quorate(first) and second.name in pacemaker.status(first).unclean
@@ -77,28 +84,30 @@ def _still_waits(lab: Lab) -> bool:
 # -- the diagnosis ---------------------------------------------------------------------------------
 
 
-def _devices(lab: Lab) -> tuple[str, ...]:
+def _list_devices(lab: Lab) -> tuple[str, ...]:
     return pacemaker.status(lab[1]).devices
 
 
 def _set_priority(lab: Lab, device: str, value: str) -> None:
-    """An empty value removes it."""
+    """Set the priority of a fence device. An empty value removes it."""
     if value:
         lab[1].check_output(f"{PRIORITY} --parameter-value %s", device, "set", value)
     else:
         lab[1].check_output(PRIORITY, device, "delete")
 
 
-def _important_device(lab: Lab) -> None:
-    for device in _devices(lab):
+def _plant_high_priority(lab: Lab) -> None:
+    """Give the fence devices the highest priority, so that their node wins every race."""
+    for device in _list_devices(lab):
         lab[1].put(lab[1].run(PRIORITY, device, "get").stdout.strip(), BEFORE.format(device))
         _set_priority(lab, device, HIGHEST)
     until.idle(lab[1])
 
 
-def _ordinary_device(lab: Lab) -> bool:
+def _repair_priority(lab: Lab) -> bool:
+    """Give the devices their old priority, and tell whether one still had ours."""
     broken = False
-    for device in _devices(lab):
+    for device in _list_devices(lab):
         if lab[1].run(PRIORITY, device, "get").stdout.strip() == HIGHEST:
             _set_priority(lab, device, lab[1].run("cat %s", BEFORE.format(device)).stdout)
             broken = True
@@ -106,4 +115,4 @@ def _ordinary_device(lab: Lab) -> bool:
     return broken
 
 
-trouble = Trouble("unlucky", missing, _important_device, _ordinary_device)
+trouble = Trouble("unlucky", missing, _plant_high_priority, _repair_priority)

@@ -1,4 +1,4 @@
-"""The experiments of chapter 14."""
+"""The experiments of chapter 14: what halab does around each cell with `--watch`."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -26,18 +26,18 @@ Facts = dict[str, Fact]
 # -- a cold start with one node --------------------------------------------------------------------
 
 
-def _both_on(lab: Lab) -> None:
+def _power_on_both(lab: Lab) -> None:
     power.power_back(lab)
     power.require_empty_nodes(lab)
 
 
 @contextmanager
-def _alone(watch: Watch) -> Iterator[None]:
+def _await_lone_boot(watch: Watch) -> Iterator[None]:
     yield
-    watch.measured = power.boots_alone(watch.lab[1])
+    watch.measured = power.await_lone_boot(watch.lab[1])
 
 
-def _waits(watch: Watch) -> Facts:
+def _report_lone_boot(watch: Watch) -> Facts:
     quorum = "`wait_for_all` withholds quorum until the node has seen the other node."
     serves = watch.lab.holder() is not None
     return {
@@ -47,7 +47,7 @@ def _waits(watch: Watch) -> Facts:
 
 
 @contextmanager
-def _both_back(watch: Watch) -> Iterator[None]:
+def _await_both(watch: Watch) -> Iterator[None]:
     yield
     power.power_back(watch.lab)
     pair.wait_until_whole(watch.lab)
@@ -56,42 +56,45 @@ def _both_back(watch: Watch) -> Iterator[None]:
 # -- the race --------------------------------------------------------------------------------------
 
 
-def _before_a_race(lab: Lab) -> None:
-    _both_on(lab)
+def _prepare_race(lab: Lab) -> None:
+    _power_on_both(lab)
     pair.wait_for_server(lab)
     partition.expect(lab[2], others=[lab[1].name])
 
 
 @contextmanager
-def _racing(watch: Watch) -> Iterator[None]:
+def _follow_race(watch: Watch) -> Iterator[None]:
+    """Follow the race that the cell starts, and keep the fenced nodes in `watch.measured`."""
     assert watch.probe
-    machines = fence_race.machines_of(watch.lab)
+    machines = fence_race.read_machine_runs(watch.lab)
     server = watch.lab[watch.home]
     yield
     fence_race.await_winner(server, machines, watch.probe)
-    watch.measured = fence_race.restarted(machines)
+    watch.measured = fence_race.list_restarted(machines)
 
 
-def _survives(watch: Watch, why: str) -> Fact:
+def _describe_survival(watch: Watch, why: str) -> Fact:
     fenced = [node.name for node in watch.measured]
     return Fact("Does the serving node survive?", watch.home not in fenced, why)
 
 
-def _lost_race(watch: Watch) -> Facts:
+def _report_lost_race(watch: Watch) -> Facts:
     quorate = any(map(fence_race.has_quorum_after_its_boot, watch.measured))
     why = "After its boot, `wait_for_all` applies again."
     return {
-        "server_survives": _survives(watch, "The request that reaches the device first wins."),
+        "server_survives": _describe_survival(
+            watch, "The request that reaches the device first wins."
+        ),
         "loser_quorate": Fact("Does the loser get quorum?", quorate, why),
     }
 
 
-def _won_race(watch: Watch) -> Facts:
+def _report_won_race(watch: Watch) -> Facts:
     for node in watch.measured:  # the next cell must not meet a fencing that is still under way
         fence_race.until_started(node)
     why = "The site stays on its node, so it does not restart."
     return {
-        "server_survives": _survives(
+        "server_survives": _describe_survival(
             watch, "The node that has to wait is fenced before its delay ends."
         ),
         "gap": Fact("Do the clients notice a gap?", watch.history.longest > 1, why),
@@ -99,7 +102,7 @@ def _won_race(watch: Watch) -> Facts:
 
 
 @contextmanager
-def _mended(watch: Watch) -> Iterator[None]:
+def _await_reunion(watch: Watch) -> Iterator[None]:
     for node in pair.members(watch.lab):
         fence_race.until_started(node)
     partition.before_repair(watch.lab)
@@ -110,37 +113,37 @@ def _mended(watch: Watch) -> Iterator[None]:
 # -- the price of the head start -------------------------------------------------------------------
 
 
-def _on_the_second(lab: Lab) -> None:
+def _serve_on_second_node(lab: Lab) -> None:
     pair.wait_until_whole(lab)
     bring_service_to(lab[2])
 
 
-def _price(watch: Watch) -> Facts:
+def _report_outage(watch: Watch) -> Facts:
     why = "The survivor waits for token and consensus, then for your delay, and then it fences."
     return {"seconds": describe_outage(watch, why)}
 
 
-def _timeline(lab: Lab, history: History) -> object:
-    return figures.timeline(fence_race.of_members(lab, history))
+def _draw_timeline(lab: Lab, history: History) -> object:
+    return figures.timeline(fence_race.keep_members_only(lab, history))
 
 
-def _drawn_race(watch: Watch) -> object:
-    """Without the phases of a failover, which would mark the fencing a second time."""
-    return _timeline(watch.lab, watch.history)
+def _draw_race(watch: Watch) -> object:
+    """Draw the race without the phases of a failover, which would mark the fencing twice."""
+    return _draw_timeline(watch.lab, watch.history)
 
 
-def _drawn_failover(watch: Watch) -> object:
-    return _timeline(watch.lab, watch.explain_history())
+def _draw_failover(watch: Watch) -> object:
+    return _draw_timeline(watch.lab, watch.explain_history())
 
 
-def _race(facts: Callable[[Watch], Facts]) -> Experiment:
+def _make_race_experiment(facts: Callable[[Watch], Facts]) -> Experiment:
     return Experiment(
-        _before_a_race,
-        during=_racing,
+        _prepare_race,
+        during=_follow_race,
         over=is_over_at_once,
         facts=facts,
         draws=False,
-        picture=_drawn_race,
+        picture=_draw_race,
         undo=partition.undo,
     )
 
@@ -150,18 +153,20 @@ EXPERIMENTS = {
         f"grep allow_knet {pair.FILE}", "the file has that section already", 1
     ),
     "key": skip_if_done(f"test -s {fencing.KEY}", "both nodes have their key already", 2),
-    "power failure": Look(_both_on, during=_alone, facts=_waits, noted=True),
-    "power back": Look(
-        during=_both_back, skip=lambda lab: find_reason_not_to_start(lab[2]), continues=True
+    "power failure": Look(
+        _power_on_both, during=_await_lone_boot, facts=_report_lone_boot, noted=True
     ),
-    "race": _race(facts=_lost_race),
-    "race with a head start": _race(facts=_won_race),
-    "reconnect": Look(during=_mended, continues=True),
+    "power back": Look(
+        during=_await_both, skip=lambda lab: find_reason_not_to_start(lab[2]), continues=True
+    ),
+    "race": _make_race_experiment(facts=_report_lost_race),
+    "race with a head start": _make_race_experiment(facts=_report_won_race),
+    "reconnect": Look(during=_await_reunion, continues=True),
     "power cut": Experiment(
-        _on_the_second,
+        _serve_on_second_node,
         over=has_moved,
-        facts=_price,
+        facts=_report_outage,
         draws=False,
-        picture=_drawn_failover,
+        picture=_draw_failover,
     ),
 }

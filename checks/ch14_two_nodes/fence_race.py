@@ -1,4 +1,7 @@
-"""The drills of chapter 14: two nodes lose each other, and the serving node dies."""
+"""The drills of chapter 14: two nodes lose each other, and the serving node dies.
+
+A grading stores the result of the last two drills under the names of their functions.
+"""
 
 import re
 import time
@@ -47,7 +50,7 @@ class Race:
     history: History
 
 
-def race(lab: Lab, handicap: bool = True) -> Race:
+def run_race(lab: Lab, handicap: bool = True) -> Race:
     """Cut the link between the members, while the serving node has the slower way to the device.
 
     Without `handicap`, both ways are equal. Both members are back at the end, if they return by
@@ -57,25 +60,25 @@ def race(lab: Lab, handicap: bool = True) -> Race:
     spare = pair.get_peer(server)
     ways = ([server.name], [spare.name]), ([spare.name], [server.name])
     progress_events.report_step(f"cutting the link while {server.name} serves")
-    machines = machines_of(lab)
+    machines = read_machine_runs(lab)
     with lab.network.dropping(*ways):
         with Probe(lab, every=0.1, holders=True) as probe:
             probe.mark("link cut")
             await_winner(server, machines, probe, handicap)
-        quorate = any(map(has_quorum_after_its_boot, restarted(machines)))
-    losers = [node.name for node in restarted(machines)]
+        quorate = any(map(has_quorum_after_its_boot, list_restarted(machines)))
+    losers = [node.name for node in list_restarted(machines)]
     progress_events.report_step("the link is back; waiting for both members")
     bring_back(lab)
-    return Race(server.name, losers, quorate, of_members(lab, probe.history))
+    return Race(server.name, losers, quorate, keep_members_only(lab, probe.history))
 
 
-def machines_of(lab: Lab) -> dict[Node, int | None]:
-    """A value for each member that changes when its machine restarts."""
+def read_machine_runs(lab: Lab) -> dict[Node, int | None]:
+    """Return member -> a value that changes when its machine restarts."""
     return {node: lab.hypervisor.pid(node.name) for node in pair.members(lab)}
 
 
-def restarted(machines: dict[Node, int | None]) -> list[Node]:
-    """The members that have lost their power since `machines_of`."""
+def list_restarted(machines: dict[Node, int | None]) -> list[Node]:
+    """Return the members that have lost their power since `read_machine_runs` gave `machines`."""
     return [node for node, pid in machines.items() if node.lab.hypervisor.pid(node.name) != pid]
 
 
@@ -83,7 +86,7 @@ def await_winner(
     server: Node, machines: dict[Node, int | None], probe: Probe, handicap: bool = True
 ) -> None:
     """Follow the race from the cut until the page is back."""
-    lab, cut, fenced = server.lab, time.monotonic(), partial(restarted, machines)
+    lab, cut, fenced = server.lab, time.monotonic(), partial(list_restarted, machines)
     if handicap:
         _hold_requests(server, fenced)
     wait_for(fenced, "failover", every=FAST_POLL)
@@ -94,12 +97,12 @@ def await_winner(
     wait_for(lambda: pair.fetch_page(lab), "resource", every=FAST_POLL)
 
 
-def of_members(lab: Lab, history: History) -> History:
-    """Further nodes would be empty rows of the timeline."""
+def keep_members_only(lab: Lab, history: History) -> History:
+    """Return the history without further nodes, which would be empty rows of a timeline."""
     observations = []
-    for one in history.observations:
-        seen = {node.name: one.seen[node.name] for node in pair.members(lab)}
-        observations.append(replace(one, seen=seen))
+    for observation in history.observations:
+        sights = {node.name: observation.seen[node.name] for node in pair.members(lab)}
+        observations.append(replace(observation, seen=sights))
     return replace(history, observations=observations)
 
 
@@ -112,7 +115,10 @@ def _hold_requests(server: Node, fenced: Callable[[], object]) -> None:
 
 
 def has_quorum_after_its_boot(node: Node) -> bool:
-    """With quorum, it would fence the other node as soon as it has elected itself."""
+    """Wait for the boot of a fenced node, and tell whether it then has quorum alone.
+
+    With quorum, it would fence the other node as soon as it has elected itself.
+    """
     progress_events.report_step(f"{node.name} boots, and the link is still cut")
     return until_started(node) and not stays(lambda: not corosync.quorate(node))
 
@@ -147,8 +153,8 @@ def bring_back(lab: Lab) -> None:
             node.run(boot_delay.BOOTED, timeout=WAITS["boot"])
 
 
-def _death(server: Node) -> tuple[History, float]:
-    """Also returns the machine's load during the outage."""
+def _cut_server_power(server: Node) -> tuple[History, float]:
+    """Cut the server's power. Return the client's history, and the machine's load meanwhile."""
     lab, heir = server.lab, pair.get_peer(server).name
     loads = []
 
@@ -165,7 +171,7 @@ def _death(server: Node) -> tuple[History, float]:
         wait_for(is_back, 3 * LONGEST_OUTAGE, patience=LONGEST_OUTAGE, every=FAST_POLL)
     progress_events.report_step(f"waiting for {server.name}")
     bring_back(lab)
-    return of_members(lab, probe.history), fmean(loads)
+    return keep_members_only(lab, probe.history), fmean(loads)
 
 
 # -- for the checks --------------------------------------------------------------------------------
@@ -181,13 +187,13 @@ def race_with_each_server(lab: Lab) -> Verdicts:
     for server in (first, pair.get_peer(first)):
         if not _move_to(server):
             return Verdicts(f"{server.name} does not serve the page when it is the only ready node")
-        seen, spare = race(lab, handicap), pair.get_peer(server).name
-        if seen.fenced != [spare]:
-            losers = " and ".join(seen.fenced) or "no node"
+        result, spare = run_race(lab, handicap), pair.get_peer(server).name
+        if result.fenced != [spare]:
+            losers = " and ".join(result.fenced) or "no node"
             return Verdicts(f"{server.name} served, and the cluster fenced {losers}")
-        if seen.history.doubles:
+        if result.history.doubles:
             return Verdicts("both nodes held the address")
-        if seen.loser_quorate:
+        if result.loser_quorate:
             after = f"{spare} had quorum after its boot, with the link still cut"
         if pair.missing(lab):
             after = after or f"{spare} did not join again when the link was back"
@@ -197,6 +203,7 @@ def race_with_each_server(lab: Lab) -> Verdicts:
 
 
 def _move_to(server: Node) -> bool:
+    """Let this member serve, and tell whether that has worked."""
     lab = server.lab
     if pair.fetch_page(lab) == server.name:
         return True
@@ -206,32 +213,34 @@ def _move_to(server: Node) -> bool:
     return moved and wait_for(lambda: pair.is_whole(lab), "resource", every=FAST_POLL)
 
 
-def waited(attempts: list[str], devices: dict[str, stonith.Device]) -> int:
-    """The seconds that a fencing was delayed, by the fencer's log and by the agents' `delay`."""
+def sum_delays(attempts: list[str], devices: dict[str, stonith.Device]) -> int:
+    """Return the seconds that a fencing was delayed, by the fencer's log and agents' `delay`."""
     delays = dict(re.findall(r"Delaying .* using (\S+) for (\d+)s", "\n".join(attempts)))
-    own = [one.params.get("delay", "") for name, one in devices.items() if name in delays]
+    agent_delays = [
+        device.params.get("delay", "") for name, device in devices.items() if name in delays
+    ]
     in_fencer = sum(int(delay) for delay in delays.values())
-    in_agents = sum(compute_device_delay({"delay": delay}, "") for delay in own)
+    in_agents = sum(compute_device_delay({"delay": delay}, "") for delay in agent_delays)
     return in_fencer + in_agents
 
 
 def lose_the_server(lab: Lab) -> str:
-    """What went wrong after the death of the serving node; empty if nothing did."""
+    """Cut the serving node's power, and return what went wrong; empty if nothing did."""
     server = pair.wait_for_server(lab)
     heir, cib = pair.get_peer(server), pacemaker.cib(server)
-    values = corosync.cmap(heir)
-    waits = sum(int(values[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1000
+    cmap = corosync.cmap(heir)
+    waits = sum(int(cmap[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1000
     priority = pair.read_priority_delay(heir, cib)
     least, most = pair.compute_device_delays(heir, cib)
     waits += priority + most
     since = fencing.read_clock(heir)
-    history, load = _death(server)
+    history, load = _cut_server_power(server)
     if len(set(history.servers)) < 2:
         return f"the other node did not serve the page within {LONGEST_OUTAGE} s"
     worst = history.longest
     if least < most:  # the delay is random, so we add the time that a lucky draw has saved
         attempts = stonith.read_attempts(heir, server.name, since)
-        drawn = waited(attempts, stonith.read_devices(heir)) - priority
+        drawn = sum_delays(attempts, stonith.read_devices(heir)) - priority
         worst += max(0, most - max(least, drawn))
     work = outages.Outage(server.name, worst, heir.name, load=load).work(waits)
     if min(worst, waits + work) > seconds(LONGEST_OUTAGE):

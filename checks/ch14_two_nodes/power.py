@@ -1,4 +1,4 @@
-"""The empty nodes that the chapter needs, and the power failure after which only one returns."""
+"""Check for the empty nodes that chapter 14 needs, and cause its power failure of both nodes."""
 
 from contextlib import suppress
 
@@ -14,21 +14,26 @@ from ..common import boot_delay, pair
 from ..common.crash_test import wait_for
 from ..common.pair import members
 
-#: Is on the members once this chapter has begun on empty nodes.
+#: This file is on the members once this chapter has begun on empty nodes.
 MARK = "/var/lib/halab-two-nodes"
 #: Succeeds on a node of this chapter's cluster, also if the student has mistyped its name.
-OURS = f"""grep -qs cluster_uuid {pair.FILE} && {{ grep -q 'cluster_name: pair$' {pair.FILE} ||
+IS_OUR_CLUSTER = f"""grep -qs cluster_uuid {pair.FILE} && {{ grep -q 'cluster_name: pair$' {pair.FILE} ||
 test -e {MARK} -a $(grep -c ring0_addr {pair.FILE}) -le 2; }}"""
 #: Succeeds on a node without a corosync.conf, or with the example that Debian installs.
-EMPTY = f"test ! -e {pair.FILE} || grep -q 'cluster_name: debian$' {pair.FILE}"
-#: Is on the first node from the power failure until the second node gets its power back.
+IS_EMPTY = f"test ! -e {pair.FILE} || grep -q 'cluster_name: debian$' {pair.FILE}"
+#: This file is on the first node from the power failure until the second node has power again.
 ALONE = "/var/lib/halab-alone"
 
 
 def require_empty_nodes(lab: Lab) -> None:
-    """Leave pcsd to the student. Raises StudentError if a node has another chapter's cluster."""
+    """Prepare the nodes for this chapter. Raises StudentError if one has another cluster.
+
+    halab withdraws its own login for pcs, because setting that up is the student's task.
+    """
     running = [node for node in lab if node.state == "running"]  # the chapter switches some off
-    if used := [node.name for node in running if not (node.run(EMPTY).ok or node.run(OURS).ok)]:
+    if used := [
+        node.name for node in running if not (node.run(IS_EMPTY).ok or node.run(IS_OUR_CLUSTER).ok)
+    ]:
         raise StudentError(
             "nodes without the cluster of another chapter",
             f"there is one on {', '.join(used)}",
@@ -42,17 +47,17 @@ def require_empty_nodes(lab: Lab) -> None:
 
 
 def fail_and_boot_first(lab: Lab) -> bool:
-    """The same, in whatever state the members are."""
+    """Cut the power of both members, boot only the first, and tell whether it gets quorum."""
     first, _ = members(lab)
     progress_events.report_step("cutting the power of both nodes")
     lab.each(lambda node: node.power_off(), members(lab))
     lab.close()
     progress_events.report_step(f"booting only {first.name}")
     first.start()
-    return boots_alone(first)
+    return await_lone_boot(first)
 
 
-def boots_alone(first: Node) -> bool:
+def await_lone_boot(first: Node) -> bool:
     """Wait until the first node has elected itself, and return whether it has quorum."""
     first.wait_for_ssh()
     first.put("", ALONE)

@@ -50,20 +50,20 @@ APACHE = (":apache", ":apache2", ":apache2.service")
 def test_login(lab: Lab) -> None:
     """pcsd runs on both nodes, and pcs on the first one may use both"""
 
-    def problem(node: Node) -> str:
+    def find_problem(node: Node) -> str:
         if (state := read_service_state(node, "pcsd")) != "active":
             return f"pcsd is {state}"
         return find_boot_problem(node, "pcsd.service")
 
     expected = "pcsd runs, and starts at boot"
-    require_no_problem(members(lab), problem, expected, "systemctl status pcsd", "boot")
+    require_no_problem(members(lab), find_problem, expected, "systemctl status pcsd", "boot")
     names = " ".join(node.name for node in members(lab))
     require_soon(
         lambda: sorted(map(str.strip, lab[1].run(f"pcs pcsd status {names}").stdout.splitlines())),
         lambda lines: sum(line.endswith(": Online") for line in lines) == 2,
         expected="both nodes are Online for pcs",
         command=f"pcs pcsd status {names}",
-        says=lambda lines: _findings.login(lab, lines),
+        says=lambda lines: _findings.explain_login(lab, lines),
     )
 
 
@@ -78,7 +78,7 @@ def test_created(lab: Lab) -> None:
     names = sorted(node.name for node in members(lab))
     want = {"name": NAME, "nodes": names, "token": TOKEN}
 
-    def view(node: Node) -> dict[str, object]:
+    def read_file(node: Node) -> dict[str, object]:
         text = node.run("cat %s", pair.FILE).stdout
         totem = dict(corosync_conf.parse_section(text, "totem"))
         nodes = corosync_conf.parse_section(text, "nodelist.node")
@@ -90,16 +90,16 @@ def test_created(lab: Lab) -> None:
 
     with suppress(StudentError):
         # Later checks need only the same two nodes on both, so a wrong token does not skip them.
-        seen = [view(node) | {"token": TOKEN} for node in members(lab)]
-        if seen[0] == seen[1] and seen[0]["nodes"] == names:
+        in_files = [read_file(node) | {"token": TOKEN} for node in members(lab)]
+        if in_files[0] == in_files[1] and in_files[0]["nodes"] == names:
             needs_met()
     require_on_every_node(
         restrict_to(*members(lab)),
-        view,
+        read_file,
         want,
         expected=f"the cluster {NAME} of {' and '.join(names)}, with a token of {TOKEN} ms",
         command=f"cat {pair.FILE}",
-        says=lambda node, seen: _findings.created(node, seen, want),
+        says=lambda node, in_file: _findings.explain_wrong_file(node, in_file, want),
     )
 
 
@@ -114,7 +114,7 @@ def test_started(lab: Lab) -> None:
     """Both nodes are ready, start the cluster at boot, and need one vote for quorum"""
     names = tuple(node.name for node in members(lab))
 
-    def problem(node: Node) -> str:
+    def find_problem(node: Node) -> str:
         if (state := read_service_state(node, "pacemaker")) != "active":
             return f"pacemaker is {state}"
         if (ready := pacemaker.status(node).ready) != names:
@@ -123,7 +123,12 @@ def test_started(lab: Lab) -> None:
 
     expected = "both nodes are ready, and start pacemaker at boot"
     require_no_problem(
-        members(lab), problem, expected, "pcs status", "election", says=_findings.started
+        members(lab),
+        find_problem,
+        expected,
+        "pcs status",
+        "election",
+        says=_findings.explain_not_started,
     )
     require_on_every_node(
         restrict_to(*members(lab)),
@@ -148,10 +153,10 @@ def test_started(lab: Lab) -> None:
 def test_fencing(lab: Lab) -> None:
     """Each node could fence the other one, and the cluster watches the device"""
 
-    def cannot_fence(node: Node) -> str:
+    def find_fencing_problem(node: Node) -> str:
         return survivor.find_fencing_problem(node, pair.get_peer(node))
 
-    def problem(node: Node) -> str:
+    def find_upkeep_problem(node: Node) -> str:
         if (mode := check_root_only(node, stonith.find_key_file(node))) is not True:
             return f"others than root can read the device's key: {mode}"
         unwatched = [
@@ -163,14 +168,16 @@ def test_fencing(lab: Lab) -> None:
     command = "pcs stonith config"
     require_no_problem(
         members(lab),
-        cannot_fence,
+        find_fencing_problem,
         expected,
         command,
         "membership",
-        says=lambda node, seen: pair_findings.explain_cannot_fence(node, pair.get_peer(node), seen),
+        says=lambda node, problem: pair_findings.explain_cannot_fence(
+            node, pair.get_peer(node), problem
+        ),
     )
     needs_met()
-    require_no_problem(members(lab), problem, expected, command)
+    require_no_problem(members(lab), find_upkeep_problem, expected, command)
 
 
 @check(
@@ -182,7 +189,7 @@ def test_fencing(lab: Lab) -> None:
 def test_page(lab: Lab) -> None:
     """One node holds the address, and the cluster serves the page there"""
 
-    def view() -> dict[str, object]:
+    def read_view() -> dict[str, object]:
         server = pair.fetch_page(lab)
         places = pacemaker.status(lab[1]).resources
         return {
@@ -192,17 +199,17 @@ def test_page(lab: Lab) -> None:
             f"{WEB} runs on": list(places.get(WEB, ())),
         }
 
-    def is_all_on_one_node(seen: dict[str, object]) -> bool:
-        server = seen["the page comes from"]
-        return bool(server) and all(place == server for place in seen.values())
+    def is_all_on_one_node(view: dict[str, object]) -> bool:
+        server = view["the page comes from"]
+        return bool(server) and all(place == server for place in view.values())
 
     require_soon(
-        view,
+        read_view,
         is_all_on_one_node,
         within="resource",
         expected="the page, the address and both resources on one node",
         command="pcs status; curl $VIP",
-        says=lambda _: _findings.page(lab[1]),
+        says=lambda _: _findings.explain_no_page(lab[1]),
     )
 
 
@@ -252,21 +259,21 @@ def test_group(lab: Lab, cib: Element) -> None:
         says=lambda: _findings.explain_group(grouped),
     )
 
-    def problem(node: Node) -> str:
-        known = effective.resources(node, cib, node.name)
-        if not known[WEB].agent.endswith(APACHE):
-            seen_agent = f"{WEB} has the agent {known[WEB].agent}, which does not run Apache"
-            return Problem(seen_agent, "create it again, with the agent for Apache")
+    def find_problem(node: Node) -> str:
+        resources = effective.resources(node, cib, node.name)
+        if not resources[WEB].agent.endswith(APACHE):
+            wrong_agent = f"{WEB} has the agent {resources[WEB].agent}, which does not run Apache"
+            return Problem(wrong_agent, "create it again, with the agent for Apache")
         for name in (ADDRESS, WEB):
-            if (seen := check_monitors(known[name])) is not True:
-                return f"{name} has {seen}"
+            if (result := check_monitors(resources[name])) is not True:
+                return f"{name} has {result}"
         if search_boot_scripts(node, STARTS_APACHE):
             return "systemd starts Apache at boot, behind the cluster's back"
         return ""
 
     expected = "the cluster monitors both resources, and only the cluster starts Apache"
     require_no_problem(
-        members(lab), problem, expected, "pcs resource config; systemctl is-enabled apache2"
+        members(lab), find_problem, expected, "pcs resource config; systemctl is-enabled apache2"
     )
     pair.require_recovery(
         scheduler.compute_graph(lab[1], recovery.copy_after_restart(cib)), ADDRESS, WEB
@@ -297,7 +304,7 @@ def test_placed(lab: Lab, cib: Element) -> None:
             f"When both nodes start, the site could start on {place or 'no node'} instead of "
             f"{second.name}.",
             f"a location constraint must prefer {second.name}, with a score below the stickiness; "
-            f"you have {_findings.preferences(cib)}",
+            f"you have {_findings.describe_preferences(cib)}",
         ),
     )
     for node in members(lab):
@@ -306,7 +313,7 @@ def test_placed(lab: Lab, cib: Element) -> None:
             expected="the site stays on whichever node serves",
             observed=f"it would leave {node.name}",
             command="pcs constraint --full; pcs resource defaults",
-            says=partial(_findings.moves, node, cib),
+            says=partial(_findings.explain_move_back, node, cib),
         )
 
 
@@ -332,7 +339,7 @@ def races(lab: Lab) -> Verdicts:
         "the serving node always has the head start",
         "pcs property config; pcs resource config; pcs stonith config",
         "now",
-        says=_findings.head_start,
+        says=_findings.explain_head_start,
     )
     return run_drill(fence_race.race_with_each_server, lab, Verdicts)
 
@@ -355,7 +362,7 @@ def test_server_wins(lab: Lab, races: Verdicts) -> None:
         expected=expected,
         observed=races.during,
         command="pcs status",
-        says=lambda: _findings.lost_race(lab, races.during),
+        says=lambda: _findings.explain_lost_race(lab, races.during),
     )
 
 
@@ -374,7 +381,7 @@ def test_no_loop(lab: Lab, races: Verdicts) -> None:
         expected=expected,
         observed=races.after,
         command="pcs quorum status",
-        says=lambda: _findings.fence_loop(lab, races.after),
+        says=lambda: _findings.explain_fence_loop(lab, races.after),
     )
 
 
@@ -398,5 +405,5 @@ def test_takeover(lab: Lab, outage: str) -> None:
         expected=expected,
         observed=outage,
         command="pcs property config",
-        says=lambda: _findings.late_takeover(lab, outage),
+        says=lambda: _findings.explain_late_takeover(lab, outage),
     )

@@ -67,7 +67,7 @@ def a_device_instead_of_fencing(lab):
 def a_second_link_on_paper(lab):
     """The second link is configured, and one node has no route for it."""
     lab[3].check_output("ip route del 10.0.1.0/24")
-    chapter().wait_for(lambda: chapter().links(lab[1]) == 1, 10)
+    chapter().wait_for(lambda: chapter().count_links(lab[1]) == 1, 10)
     yield
     lab[3].check_output("ip route add 10.0.1.0/24 dev eth0")
 

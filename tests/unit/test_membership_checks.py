@@ -50,15 +50,15 @@ def test_the_parsers_read_the_tools_of_the_device():
 )
 def test_the_vote_must_come_from_this_server(client, server, quorum, problem, monkeypatch):
     monkeypatch.setattr(corosync, "cmap", lambda _: {"quorum.device.model": "net"})
-    monkeypatch.setattr(device, "quorum", lambda _: quorum)
+    monkeypatch.setattr(device, "run_quorumtool", lambda _: quorum)
     member = answering({"qdevice-tool": client})
-    assert re.search(problem, device.vote_problem(member, answering({"-l": server}), "3 of 3"))
+    assert re.search(problem, device.find_vote_problem(member, answering({"-l": server}), "3 of 3"))
 
 
 def test_a_cluster_without_a_name_is_a_finding(monkeypatch):
     monkeypatch.setattr(corosync, "cmap", lambda _: {})
     member = answering({"certutil": 'Subject: "CN=halab"'})
-    assert device.certificate_problem(member, member).endswith("cluster_name is not set")
+    assert device.find_certificate_problem(member, member).endswith("cluster_name is not set")
 
 
 def test_a_section_has_neither_comments_nor_the_options_of_other_sections():

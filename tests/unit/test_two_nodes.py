@@ -11,8 +11,8 @@ from halab.our_checks.common.stonith import Device
 def test_the_drawn_delay_includes_that_of_the_agent():
     devices = {name: Device(name, "fence_xvm", {"delay": "2"}, True) for name in "ab"}
     log = ["Delaying 'reboot' action targeting pacemaker01 using a for 37s"]
-    assert fence_race.waited(log, devices) == 39
-    assert fence_race.waited([], devices) == 0
+    assert fence_race.sum_delays(log, devices) == 39
+    assert fence_race.sum_delays([], devices) == 0
 
 
 @pytest.mark.parametrize(

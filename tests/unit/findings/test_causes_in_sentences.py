@@ -76,7 +76,7 @@ def test_the_timers_of_a_slow_link(cluster, monkeypatch):
     assert "knet_ping_interval: 20000" in cause(
         membership.explain_slow_link(lab[1], "link 0 is slow")
     )
-    assert "knet_ping_interval: 20000" in cause(links.slow_link(lab))
+    assert "knet_ping_interval: 20000" in cause(links.explain_slow_link(lab))
 
 
 def test_the_typo_of_another_resource_is_no_cause(cluster):
@@ -100,7 +100,7 @@ def test_location_constraints(cluster):
     assert "`location ban WebSite -inf: a`" in cause(
         drills.explain_second_move(lab[1], MagicMock())
     )
-    assert "`ban`" in cause(links.alone(lab[1], "it would not run WebSite"))
+    assert "`ban`" in cause(links.explain_no_takeover(lab[1], "it would not run WebSite"))
 
 
 def test_a_value_of_the_resource_itself(cluster):
@@ -185,7 +185,7 @@ def test_a_server_that_was_not_reloaded(cluster, monkeypatch):
 
 def test_a_preference_above_the_stickiness(cluster):
     lab, cib = cluster('<nvpair name="resource-stickiness" value="1"/>')
-    assert "`resource-stickiness=1`" in cause(two_nodes.moves(lab[1], cib))
+    assert "`resource-stickiness=1`" in cause(two_nodes.explain_move_back(lab[1], cib))
 
 
 @pytest.mark.parametrize(("mounted", "words"), [(True, "both nodes"), (False, "no handler")])

@@ -35,14 +35,14 @@ def test_a_plain_text_leaves_the_advice_to_the_check():
 def test_a_setting_is_quoted_with_its_resource():
     text = '<primitive id="Fencing"><nvpair name="priority" value="9"/></primitive>'
     cib = pacemaker.parse(f"<cib><configuration>{text}</configuration></cib>", "cib")
-    assert two_nodes._settings(cib, "priority") == "`priority=9` on Fencing"
+    assert two_nodes._quote_settings(cib, "priority") == "`priority=9` on Fencing"
 
 
 def test_a_preference_with_a_pattern_is_named_by_its_id():
     text = """<rsc_location id="all" rsc-pattern=".*" node="a" score="5"/>
     <rsc_location id="site" rsc="Site" node="b" score="9"/>"""
     xml = f"<cib><configuration><constraints>{text}</constraints></configuration></cib>"
-    assert two_nodes.preferences(pacemaker.parse(xml, "cib")) == "all and 9 for Site on b"
+    assert two_nodes.describe_preferences(pacemaker.parse(xml, "cib")) == "all and 9 for Site on b"
 
 
 def test_a_resource_without_options_is_described_in_words(settings, monkeypatch):
