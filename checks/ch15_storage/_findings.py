@@ -1,4 +1,4 @@
-"""What the checks of chapter 15 say after a failure."""
+"""Explain why a check of chapter 15 has failed. `test_15_storage.py` calls these functions."""
 
 import re
 from collections.abc import Mapping
@@ -19,43 +19,46 @@ from . import drbd, sbd, shop
 DUMP = "drbdadm dump all"
 
 
-def unequal(node: Node, problem: str) -> Finding | None:
-    """During the diagnosis, name only the symptom."""
+def explain_unequal_copies(node: Node, problem: str) -> Finding | None:
+    """Explain copies that are not equal. During the diagnosis, name only the symptom."""
     if is_diagnosis_running(node.lab):
         sentence = "The two nodes do not keep equal copies, so the secondary could not take over."
         return Finding(sentence, "ask DRBD itself, on both nodes")
     return explain_on_node(node, problem)
 
 
-def mounted(seen: Mapping[str, str]) -> Finding | None:
-    for name, source in seen.items():
+def explain_mounts(sources: Mapping[str, str]) -> Finding | None:
+    """Explain a wrong or missing mount. `sources` has node -> what is mounted on the folder."""
+    for name, source in sources.items():
         if source not in (drbd.DEVICE, "nothing"):
             return Finding(
                 f"On {name}, another file system is mounted on {drbd.FOLDER} (source `{source}`).",
                 f"unmount it; only the primary mounts there, and only {drbd.DEVICE}",
             )
-    if drbd.DEVICE in seen.values():
+    if drbd.DEVICE in sources.values():
         return None
     return Finding(f"Neither node has mounted {drbd.DEVICE} on {drbd.FOLDER}.")
 
 
-def _leftovers(cib: Element) -> list[str]:
-    ids = [one["id"] for one in pacemaker.list_constraints(cib)]
+def _list_handler_constraints(cib: Element) -> list[str]:
+    """Return the ids of the constraints that DRBD's fence handler has left."""
+    ids = [constraint["id"] for constraint in pacemaker.list_constraints(cib)]
     return [name for name in ids if name.startswith("drbd-fence-by-handler")]
 
 
-def barred(spare: Node) -> Finding:
-    left = _leftovers(pacemaker.cib(spare))
+def explain_barred_spare(spare: Node) -> Finding:
+    """Explain a secondary that the cluster would not promote, even before the drill."""
+    leftovers = _list_handler_constraints(pacemaker.cib(spare))
     sentence = f"Even before the drill, the cluster would not promote {spare.name}."
-    if not left:
+    if not leftovers:
         return Finding(sentence, "`crm_simulate -sL` shows its promotion score")
     return Finding(
-        add_cause(sentence, f"the constraint `{left[0]}` is left from earlier"),
+        add_cause(sentence, f"the constraint `{leftovers[0]}` is left from earlier"),
         "delete it while both disks are UpToDate",
     )
 
 
-def _handler_flaw(lab: Lab, script: str, *events: str) -> Cause | None:
+def _find_handler_flaw(lab: Lab, script: str, *events: str) -> Cause | None:
     """Return why DRBD would not run this script at one of these events; None if it would."""
     for node in members(lab):
         pattern = rf'(?m)^\s*(?:{"|".join(events)})\s+"?([^\s";]+)'
@@ -72,10 +75,11 @@ def _handler_flaw(lab: Lab, script: str, *events: str) -> Cause | None:
     return None
 
 
-def stale(lab: Lab, problem: str) -> Finding:
+def explain_stale_copy(lab: Lab, problem: str) -> Finding:
+    """Explain what went wrong when the drill cut replication, by the policy or the handler."""
     sentence = f"When the drill cut replication, {problem}."
     for node in members(lab):
-        if (policy := drbd.options(node).get("fencing")) != "resource-and-stonith":
+        if (policy := drbd.read_options(node).get("fencing")) != "resource-and-stonith":
             setting = f"`fencing {policy}`" if policy else "no fencing policy"
             return Finding(
                 add_cause(sentence, f"DRBD runs with {setting} on {node.name}"),
@@ -83,31 +87,35 @@ def stale(lab: Lab, problem: str) -> Finding:
                 "write `fencing resource-and-stonith;` in the section `disk`",
                 "drbdsetup show --show-defaults data | grep fencing",
             )
-    if flaw := _handler_flaw(lab, "crm-fence-peer.sh", "fence-peer"):
+    if flaw := _find_handler_flaw(lab, "crm-fence-peer.sh", "fence-peer"):
         return flaw.explain(sentence, command=DUMP)
     return Finding(sentence, command=DUMP)
 
 
-def returned(lab: Lab, problem: str) -> Finding:
-    """Why the other node is no working secondary after a drill."""
+def explain_no_secondary(lab: Lab, problem: str) -> Finding:
+    """Explain why the other node is no working secondary after a drill."""
     sentence = f"The drill did not end with a working secondary: {problem}."
-    if all(drbd.mounts(node) for node in members(lab)):
+    if all(drbd.list_mounts(node) for node in members(lab)):
         return Finding(
             add_cause(sentence, "both nodes have mounted the data"),
             "only the cluster may mount the data, and never the disk below DRBD; remove that mount "
             "from /etc/fstab or the units of the node that has booted",
             command="findmnt; cat /etc/fstab",
         )
-    left = _leftovers(pacemaker.cib(lab[1]))
-    flaw = _handler_flaw(lab, "crm-unfence-peer.sh", "after-resync-target", "unfence-peer")
-    if not left or not flaw:
+    leftovers = _list_handler_constraints(pacemaker.cib(lab[1]))
+    flaw = _find_handler_flaw(lab, "crm-unfence-peer.sh", "after-resync-target", "unfence-peer")
+    if not leftovers or not flaw:
         return Finding(sentence)
     sentence = add_cause(sentence, flaw.clause)
-    hint = f"{flaw.step}. Then delete the constraint `{left[0]}` while both disks are UpToDate"
+    hint = f"{flaw.step}. Then delete the constraint `{leftovers[0]}` while both disks are UpToDate"
     return Finding(sentence, hint, command=f"pcs constraint --full; {DUMP}")
 
 
-def loss(lab: Lab, problem: str) -> Finding | None:
+def explain_failed_takeover(lab: Lab, problem: str) -> Finding | None:
+    """Explain lost orders or a failed fencing after the power cut.
+
+    A grading stores only the text `problem`, so we know the two cases by their fixed words.
+    """
     first = lab[1]
     if shop.LOST in problem:
         unit = first.run("systemctl cat orders").stdout

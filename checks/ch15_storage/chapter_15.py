@@ -1,4 +1,7 @@
-"""What chapter 15 does behind its cells. The drills are in `shop.py` and `experiments.py`."""
+"""The code behind the cells of chapter 15: its hooks, and the fault of its diagnosis.
+
+The notebook has this module as `tools`. The drills are in `shop.py` and `experiments.py`.
+"""
 
 import secrets
 
@@ -12,11 +15,11 @@ from ..common.experiments import delete_rules
 from ..trouble import Trouble
 from . import drbd
 from .experiments import EXPERIMENTS
-from .shop import missing, serving, until_ready
+from .shop import missing, until_ready, wait_for_server
 
 __all__ = ["EXPERIMENTS", "missing", "trouble", "until_ready"]
 
-#: Is on each node once its cluster is made.
+#: This file is on each node once its cluster is made.
 MARK = "/var/lib/halab-storage"
 #: Succeeds on a node without a corosync.conf, with Debian's example, or with ours.
 EMPTY = f"test ! -e {pair.FILE} || grep -Eq 'cluster_name: (debian|shop)$' {pair.FILE}"
@@ -52,7 +55,7 @@ FENCED = "//rsc_location[starts-with(@id, 'drbd-fence-by-handler')]"
 
 
 def begun(lab: Lab) -> bool:
-    """Whether the lab has the cluster of this chapter."""
+    """Tell whether the lab has the cluster of this chapter."""
     return lab[1].state == "running" and lab[1].run("test -e %s", MARK).ok
 
 
@@ -69,7 +72,7 @@ def ready_pair(lab: Lab) -> None:
     key = secrets.token_bytes(256)
     text = COROSYNC.format(token=lab.settings.token, nodes="".join(map(NODE.format, lab)))
 
-    def make(node: Node) -> None:
+    def set_up(node: Node) -> None:
         node.check_output(INSTALL, timeout=300)
         node.put(text, pair.FILE)
         node.put(key, "/etc/corosync/authkey", 0o400)
@@ -77,7 +80,7 @@ def ready_pair(lab: Lab) -> None:
         node.check_output("systemctl restart corosync pacemaker")
 
     progress_events.report_step("installing pacemaker, and starting the cluster")
-    lab.each(make)
+    lab.each(set_up)
     until_ready(lab)
     lab[1].check_output("crm_attribute --type rsc_defaults --name resource-stickiness --update 100")
     # On an emulated node, a monitor of DRBD can take longer than pacemaker's default.
@@ -91,10 +94,10 @@ def before_try(lab: Lab, exercise: str) -> None:
     first = lab[1]
     if exercise != "handlers":
         return
-    if what := delete_rules(lab):
-        print(f"halab has {what}.")
+    if action := delete_rules(lab):
+        print(f"halab has {action}.")
     drbd.await_resync(first)
-    if drbd.state(first).problem:
+    if drbd.read_state(first).problem:
         return
     if first.run("cibadmin --query --xpath %s", FENCED).ok:
         first.check_output("cibadmin --delete-all --force --xpath %s", FENCED)
@@ -103,26 +106,28 @@ def before_try(lab: Lab, exercise: str) -> None:
 
 def until_whole(lab: Lab) -> None:
     """Wait until one node serves, and the other one has an equal copy."""
-    serving(lab)
+    wait_for_server(lab)
 
 
 def connected(lab: Lab) -> bool:
-    """Whether DRBD has joined the two copies."""
-    return drbd.state(lab[1]).connection == "Connected"
+    """Tell whether DRBD has joined the two copies."""
+    return drbd.read_state(lab[1]).connection == "Connected"
 
 
 # -- the diagnosis ---------------------------------------------------------------------------------
 
 
 def _disconnect(lab: Lab) -> None:
-    pair.get_peer(serving(lab)).check_output("drbdadm disconnect %s", drbd.NAME)
+    """Disconnect the secondary's DRBD, which is the fault of the diagnosis."""
+    pair.get_peer(wait_for_server(lab)).check_output("drbdadm disconnect %s", drbd.NAME)
 
 
 def _connect(lab: Lab) -> bool:
-    alone = [node for node in lab if drbd.state(node).connection in ("", "StandAlone")]
+    """Connect DRBD again, and tell whether a node still needed that."""
+    alone = [node for node in lab if drbd.read_state(node).connection in ("", "StandAlone")]
     for node in alone:
         node.run("drbdadm adjust %s", drbd.NAME)
-    serving(lab)
+    wait_for_server(lab)
     return bool(alone)
 
 

@@ -1,4 +1,4 @@
-"""What DRBD says on a node, about the resource of chapter 15."""
+"""Query DRBD on a node about the resource of chapter 15."""
 
 import re
 from contextlib import suppress
@@ -12,8 +12,7 @@ NAME, PORT, FOLDER = "data", 7790, "/srv/data"
 DEVICE, DISK = "/dev/drbd0", "/dev/disk/by-id/virtio-data"
 #: Seconds. A device in use may copy our 64 MiB at only 250 KiB/s (drbd.conf(5), c-min-rate).
 RESYNC = 360
-
-
+#: The end of several hints.
 ADJUST = "then let DRBD `adjust` the resource on both nodes"
 
 
@@ -40,41 +39,41 @@ class State:
 
 def parse_state(text: str) -> State:
     """Read the output of `drbdsetup events2 --now` (drbdsetup(8))."""
-    found = {}
+    values = {}
     for kind, fields in re.findall(r"(?m)^exists (\S+) (.*)", text):
         for field in fields.split():
             key, _, value = field.partition(":")
-            found[kind, key] = value
+            values[kind, key] = value
     return State(
-        role=found.get(("resource", "role"), ""),
-        connection=found.get(("connection", "connection"), ""),
-        disk=found.get(("device", "disk"), ""),
-        peer_disk=found.get(("peer-device", "peer-disk"), ""),
+        role=values.get(("resource", "role"), ""),
+        connection=values.get(("connection", "connection"), ""),
+        disk=values.get(("device", "disk"), ""),
+        peer_disk=values.get(("peer-device", "peer-disk"), ""),
     )
 
 
-def state(node: Node) -> State:
+def read_state(node: Node) -> State:
     return parse_state(node.run("drbdsetup events2 --now %s", NAME).stdout)
 
 
 def await_resync(node: Node) -> None:
     """Wait while DRBD connects, and while one copy catches up. The caller judges the result."""
 
-    def none_of(*states: str) -> bool:
+    def has_left(*states: str) -> bool:
         return not node.run("drbdadm cstate %s", NAME).stdout.startswith(states)
 
     with suppress(HalabError):
-        eventually(lambda: none_of("Unconnected", "WF"), within="daemon", every=1)
-        eventually(lambda: none_of("Sync"), within=RESYNC, every=1)
+        eventually(lambda: has_left("Unconnected", "WF"), within="daemon", every=1)
+        eventually(lambda: has_left("Sync"), within=RESYNC, every=1)
 
 
 def parse_options(text: str) -> dict[str, str]:
-    """Option -> value, from the output of `drbdsetup show`. It has one volume."""
+    """Return option -> value, from the output of `drbdsetup show` for a single volume."""
     return dict(re.findall(r'(?m)^\s*([a-z][\w-]*)\s+"?([^\s";{}]+)"?;', text))
 
 
-def options(node: Node) -> dict[str, str]:
-    """The options in force."""
+def read_options(node: Node) -> dict[str, str]:
+    """Return the options with which the resource runs; empty if it is down."""
     return parse_options(node.run("drbdsetup show --show-defaults %s", NAME).stdout)
 
 
@@ -83,19 +82,19 @@ def describe_protocol(options: dict[str, str]) -> str:
     return f"protocol {options['protocol']}" if "protocol" in options else "no protocol"
 
 
-def not_in_force(node: Node) -> str:
-    """The first thing that would be different if DRBD read its files now; empty if nothing."""
+def find_unloaded_change(node: Node) -> str:
+    """Return the first thing that would change if DRBD read its files now; empty if nothing."""
     answer = node.run("drbdadm --dry-run adjust %s", NAME)
-    said = answer.stdout if answer.ok else answer.stderr
-    return said.strip().partition("\n")[0]
+    output = answer.stdout if answer.ok else answer.stderr
+    return output.strip().partition("\n")[0]
 
 
-def mounts(node: Node) -> list[str]:
-    """The sources of all mounts of the replicated data, also past DRBD."""
+def list_mounts(node: Node) -> list[str]:
+    """Return the sources of all mounts of the replicated data, also those that bypass DRBD."""
     disk = node.run("realpath %s", DISK).stdout.strip()
-    found = []
+    sources = []
     for line in node.check_output("cat /proc/mounts").splitlines():
         source, folder = line.split()[:2]
         if source in (DEVICE, disk) or folder == FOLDER:
-            found.append(source)
-    return found
+            sources.append(source)
+    return sources

@@ -1,4 +1,4 @@
-"""The experiments of chapter 15."""
+"""The experiments of chapter 15: what halab does around each cell with `--watch`."""
 
 import time
 from collections.abc import Iterator
@@ -21,19 +21,19 @@ from ..common.crash_test import wait_for
 from ..common.experiments import Look, delete_rules, power_on
 from ..common.pair import members
 from . import drbd, shop
-from .shop import FAST, SAFE, Orders, could_take_over, serving
+from .shop import FAST, SAFE, Orders, could_take_over, wait_for_server
 
 Facts = dict[str, Fact]
 CLIENTS = Series[Orders]("clients")
 BOOT = "cat /proc/sys/kernel/random/boot_id"
-#: By so many ms the power cuts hold replication back.
+#: The delay of replication before a power cut, in ms.
 DELAY = 1000
 
 # -- a node hangs ----------------------------------------------------------------------------------
 
 
-def before_a_hang(lab: Lab) -> str:
-    """Returns the id of the second node's boot. Raises StudentError."""
+def _prepare_hang(lab: Lab) -> str:
+    """Return the id of the second node's boot. Raises StudentError unless sbd could fence it."""
     for node in members(lab):
         if not node.run("systemctl is-active sbd").ok:
             raise StudentError("sbd runs", f"it does not on {node.name}", "solve the exercise pill")
@@ -43,8 +43,11 @@ def before_a_hang(lab: Lab) -> str:
     return lab[2].check_output(BOOT)
 
 
-def after_a_hang(lab: Lab, boot: str, crashed: float) -> tuple[bool, float | None]:
-    """Whether the second node has returned by itself, and the seconds until it counted as off."""
+def _await_reset(lab: Lab, boot: str, crashed: float) -> tuple[bool, float | None]:
+    """Wait for the second node, which hung at the time `crashed` during the boot `boot`.
+
+    Returns whether it came back by itself, and the seconds until the cluster counted it as off.
+    """
     witness, victim = members(lab)
     victim.close()
 
@@ -66,12 +69,12 @@ def after_a_hang(lab: Lab, boot: str, crashed: float) -> tuple[bool, float | Non
 
 
 @contextmanager
-def _hanging(watch: Watch[str]) -> Iterator[None]:
+def _follow_hang(watch: Watch[str]) -> Iterator[None]:
     yield
-    watch.measured = after_a_hang(watch.lab, watch.prepared, watch.began)
+    watch.measured = _await_reset(watch.lab, watch.prepared, watch.began)
 
 
-def _hung(watch: Watch) -> Facts:
+def _report_hang(watch: Watch) -> Facts:
     returned, took = watch.measured
     waits = "The survivor waits for token, consensus, any delay, and then for `msgwait`."
     return {
@@ -83,30 +86,30 @@ def _hung(watch: Watch) -> Facts:
 # -- the power fails -------------------------------------------------------------------------------
 
 
-def _both_on(lab: Lab) -> Node:
-    """Returns the node that serves."""
+def _power_on_both(lab: Lab) -> Node:
+    """Switch on a member that is off, and return the node that serves."""
     for node in members(lab):
         if node.state != "running":
             announce(f"switched {node.name} on again")
-            _catches_up(node)
-    return serving(lab)
+            _bring_back(node)
+    return wait_for_server(lab)
 
 
-def _with_protocol_a(lab: Lab) -> Node:
-    server = _both_on(lab)
-    if (protocol := drbd.options(server).get("protocol")) != "A":
+def _prepare_protocol_a(lab: Lab) -> Node:
+    server = _power_on_both(lab)
+    if (protocol := drbd.read_options(server).get("protocol")) != "A":
         seen = f"it runs with {protocol or 'no protocol'}"
         raise StudentError("DRBD runs with protocol A", seen, "run the cell above first")
     return server
 
 
 @contextmanager
-def _ordering(files: list[str], watch: Watch[Node]) -> Iterator[None]:
+def _place_orders(files: list[str], watch: Watch[Node]) -> Iterator[None]:
     """Let clients place orders until the cell cuts the power."""
     server = watch.prepared
     watch.variables["PRIMARY"] = server.name
     try:
-        with shop.ordering(server, files, DELAY) as watch.measured:
+        with shop.place_orders(server, files, DELAY) as watch.measured:
             yield
     finally:
         # The node that boots reads its file, and DRBD joins only equal protocols.
@@ -117,24 +120,24 @@ def _ordering(files: list[str], watch: Watch[Node]) -> Iterator[None]:
         CLIENTS.add(watch, client.way, client)
 
 
-def _loses(client: Orders, why: str) -> Fact:
+def _describe_loss(client: Orders, why: str) -> Fact:
     return Fact(f"Are orders lost ({client.way})?", bool(client.lost), why)
 
 
-def _lost_with_c(watch: Watch) -> Facts:
+def _report_protocol_c(watch: Watch) -> Facts:
     synced, cached = watch.measured
     return {
-        "c_loses": _loses(synced, "The shop answers only when both disks have the order."),
-        "cache_loses": _loses(cached, "DRBD never sees what is still in the page cache."),
+        "c_loses": _describe_loss(synced, "The shop answers only when both disks have the order."),
+        "cache_loses": _describe_loss(cached, "DRBD never sees what is still in the page cache."),
     }
 
 
-def _lost_with_a(watch: Watch) -> Facts:
-    return {"a_loses": _loses(watch.measured[0], "The send queue dies with its node.")}
+def _report_protocol_a(watch: Watch) -> Facts:
+    return {"a_loses": _describe_loss(watch.measured[0], "The send queue dies with its node.")}
 
 
 def draw(*clients: Orders) -> Picture:
-    """One lane for each client, with its acknowledged orders up to the cut."""
+    """Draw one lane for each client, with its acknowledged orders up to the power cut."""
     drawn = []
     for client in clients:
         events = []
@@ -149,11 +152,11 @@ def draw(*clients: Orders) -> Picture:
     )
 
 
-def _all_orders(watch: Watch) -> Picture:
+def _draw_all_orders(watch: Watch) -> Picture:
     return draw(*CLIENTS.results(watch).values())
 
 
-def _catches_up(node: Node) -> None:
+def _bring_back(node: Node) -> None:
     if problem := shop.bring_back(node):
         print(problem)
 
@@ -162,37 +165,43 @@ def _catches_up(node: Node) -> None:
 
 
 @contextmanager
-def _cut_off(watch: Watch[Node]) -> Iterator[None]:
+def _judge_old_copy(watch: Watch[Node]) -> Iterator[None]:
     yield
     watch.measured = could_take_over(pair.get_peer(watch.prepared))
 
 
-def _promoted(watch: Watch) -> Facts:
+def _report_promotion(watch: Watch) -> Facts:
     why = "Only a constraint can tell pacemaker that this copy is old."
     return {"promoted": Fact("Would the old copy be promoted?", watch.measured, why)}
 
 
 @contextmanager
-def _reconnected(watch: Watch) -> Iterator[None]:
+def _await_resync(watch: Watch) -> Iterator[None]:
     yield
     drbd.await_resync(watch.lab[1])
-    serving(watch.lab)
+    wait_for_server(watch.lab)
 
 
 EXPERIMENTS = {
-    "hang": Look(before_a_hang, during=_hanging, facts=_hung),
-    "protocol C": Look(_both_on, during=partial(_ordering, [SAFE, FAST]), facts=_lost_with_c),
+    "hang": Look(_prepare_hang, during=_follow_hang, facts=_report_hang),
+    "protocol C": Look(
+        _power_on_both, during=partial(_place_orders, [SAFE, FAST]), facts=_report_protocol_c
+    ),
     "protocol A": Look(
-        _with_protocol_a,
+        _prepare_protocol_a,
         continues=True,
-        during=partial(_ordering, [SAFE]),
-        facts=_lost_with_a,
-        picture=_all_orders,
+        during=partial(_place_orders, [SAFE]),
+        facts=_report_protocol_a,
+        picture=_draw_all_orders,
     ),
-    "power back": power_on("OLD_PRIMARY", _catches_up),
+    "power back": power_on("OLD_PRIMARY", _bring_back),
     "replication fails": Look(
-        _both_on, during=_cut_off, facts=_promoted, noted=True, undo=delete_rules
+        _power_on_both,
+        during=_judge_old_copy,
+        facts=_report_promotion,
+        noted=True,
+        undo=delete_rules,
     ),
-    "replication fails again": Look(_both_on, noted=True, undo=delete_rules),
-    "reconnect": Look(during=_reconnected, continues=True),
+    "replication fails again": Look(_power_on_both, noted=True, undo=delete_rules),
+    "reconnect": Look(during=_await_resync, continues=True),
 }

@@ -1,4 +1,4 @@
-"""What would keep sbd from fencing safely, on a node of chapter 15."""
+"""Find what would keep sbd from fencing safely, on a node of chapter 15."""
 
 import re
 
@@ -27,18 +27,21 @@ SOFTDOG = "Software Watchdog"
 
 
 def parse_timeouts(text: str) -> dict[str, int]:
-    """Name -> seconds, from the output of `sbd dump`."""
-    return {name: int(n) for name, n in re.findall(r"(?m)^Timeout \((\w+)\) *: ([0-9]+)$", text)}
+    """Return name -> seconds, from the output of `sbd dump`."""
+    return {
+        name: int(number)
+        for name, number in re.findall(r"(?m)^Timeout \((\w+)\) *: ([0-9]+)$", text)
+    }
 
 
-def _seconds(text: str) -> int:
-    """0 for anything that sbd takes for no time."""
-    found = re.match(r"\s*([0-9]{1,18})(?:\.[0-9]*)?\s*(ms|us|s|m|h|$)", text.lower())
-    return int(int(found[1]) * UNITS[found[2]]) if found else 0
+def _parse_seconds(text: str) -> int:
+    """Return the seconds of a time such as `2m`, as sbd reads it; 0 if it is no time."""
+    match = re.match(r"\s*([0-9]{1,18})(?:\.[0-9]*)?\s*(ms|us|s|m|h|$)", text.lower())
+    return int(int(match[1]) * UNITS[match[2]]) if match else 0
 
 
-def timing_problem(timeouts: dict[str, int], delay_start: str, start_limit: float) -> str:
-    """Why these times do not fit together; empty if they do. `start_limit` is in seconds."""
+def find_timing_problem(timeouts: dict[str, int], delay_start: str, start_limit: float) -> str:
+    """Say why these times do not fit together; empty if they do. `start_limit` is in seconds."""
     if "watchdog" not in timeouts or "msgwait" not in timeouts:
         return "the shared disk has no header of sbd"
     watchdog, msgwait = timeouts["watchdog"], timeouts["msgwait"]
@@ -49,7 +52,7 @@ def timing_problem(timeouts: dict[str, int], delay_start: str, start_limit: floa
             "run the cell with `sbd create` again, and start pacemaker",
             command=f"sbd -d {SHARED} dump",
         )
-    delay = msgwait if delay_start.lower() in YES else _seconds(delay_start)
+    delay = msgwait if delay_start.lower() in YES else _parse_seconds(delay_start)
     if not delay:
         hint = "set `SBD_DELAY_START` to a number of seconds; each node has its own file"
         return Problem("/etc/default/sbd does not let sbd wait after a boot", hint, "", SETTINGS)
@@ -66,8 +69,8 @@ def timing_problem(timeouts: dict[str, int], delay_start: str, start_limit: floa
     )
 
 
-def watchdog_problem(identity: str, early: str) -> str:
-    """Why sbd's watchdog might not reset a hung node, by the outputs of `HELD` and `EARLY`."""
+def find_watchdog_problem(identity: str, early: str) -> str:
+    """Say why the watchdog might not reset a hung node, by the outputs of `HELD` and `EARLY`."""
     if not identity.strip():
         return "the running sbd does not use the watchdog"
     if SOFTDOG in identity:
@@ -78,8 +81,8 @@ def watchdog_problem(identity: str, early: str) -> str:
             command=f"{SETTINGS}; grep . /sys/class/watchdog/*/identity",
         )
     driver = identity.split()[0]  # such as "i6300ESB timer" or "iTCO_wdt"
-    before, found, _ = re.sub(r"[#;].*", "", early.lower()).partition(driver.lower())
-    if not found:
+    before, is_named, _ = re.sub(r"[#;].*", "", early.lower()).partition(driver.lower())
+    if not is_named:
         return Problem(
             f"no file in /etc/modules-load.d names the watchdog's driver, {driver.lower()}",
             "add that line, because sbd needs it early",
@@ -90,8 +93,8 @@ def watchdog_problem(identity: str, early: str) -> str:
     return ""
 
 
-def problem(node: Node) -> str:
-    """What is wrong with the running sbd, or would be with the next one; empty if nothing."""
+def find_problem(node: Node) -> str:
+    """Say what is wrong with the running sbd, or would be with the next one; empty if nothing."""
     lines = node.run("set -a; . /etc/default/sbd; env").stdout.splitlines()
     values = {}
     for line in lines:
@@ -110,8 +113,8 @@ def problem(node: Node) -> str:
         )
     timeouts = parse_timeouts(node.run("sbd -d %s dump", SHARED).stdout)
     start_limit = int(node.check_output(START_LIMIT).split()[-1]) / 1e6
-    if wrong := timing_problem(timeouts, values.get("SBD_DELAY_START", ""), start_limit):
+    if wrong := find_timing_problem(timeouts, values.get("SBD_DELAY_START", ""), start_limit):
         return wrong
     if "sbd" not in node.run("fuser --verbose %s", SHARED).stderr:
         return "the running sbd does not use the shared disk"
-    return watchdog_problem(node.run(HELD).stdout, node.run(EARLY).stdout)
+    return find_watchdog_problem(node.run(HELD).stdout, node.run(EARLY).stdout)

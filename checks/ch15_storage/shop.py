@@ -1,4 +1,7 @@
-"""The cluster of chapter 15, and the drills that break it while a client places orders."""
+"""The drills that break chapter 15's cluster while a client places orders in its shop.
+
+A grading stores the results of `lose_the_primary` and `cut_replication` under these names.
+"""
 
 import re
 import secrets
@@ -47,9 +50,9 @@ LOST, UNFENCED = "acknowledged orders lost", "its fencing fails again and again"
 
 
 def missing(lab: Lab) -> dict[str, object]:
-    """What the cluster lacks; empty if one node serves, and the other one has an equal copy."""
+    """Return what the cluster lacks; empty if one node serves, and the other has an equal copy."""
     lacks = pair.missing(lab)
-    if not lacks and (problem := drbd.state(lab[1]).problem):
+    if not lacks and (problem := drbd.read_state(lab[1]).problem):
         lacks[f"DRBD on {lab[1].name}"] = problem
     return lacks
 
@@ -71,17 +74,20 @@ def is_whole(lab: Lab) -> bool:
     return not missing(lab) and pacemaker.idle(lab[1])
 
 
-def _after_resync(lab: Lab, state: Callable[[], bool]) -> bool:
-    """After a deadline has passed: a copy that catches up late is slow, not wrong."""
+def _retry_after_resync(lab: Lab, condition: Callable[[], bool]) -> bool:
+    """Wait for a resync in progress, and tell whether `condition` holds then.
+
+    Callers use this after their deadline, because a copy that catches up late is slow, not wrong.
+    """
     with suppress(HalabError):
         if lab[1].run("drbdadm cstate %s", drbd.NAME).stdout.startswith(("Sync", "Connected")):
             drbd.await_resync(lab[1])
-            return wait_for(state, "resource", every=EVERY)
+            return wait_for(condition, "resource", every=EVERY)
     return False
 
 
-def serving(lab: Lab) -> Node:
-    """The node that serves, once nothing is missing."""
+def wait_for_server(lab: Lab) -> Node:
+    """Wait until nothing is missing, and return the node that serves."""
     eventually(
         lambda: missing(lab),
         lambda lacks: not lacks,
@@ -96,7 +102,7 @@ def serving(lab: Lab) -> Node:
 # -- the client ------------------------------------------------------------------------------------
 
 
-def order(lab: Lab, file: str, text: str, patience: float) -> bool:
+def place_order(lab: Lab, file: str, text: str, patience: float) -> bool:
     """Place one order. Returns whether the service has acknowledged it."""
     network_guard.require_reachable(lab.virtual_ip)
     client = HTTPConnection(str(lab.virtual_ip), timeout=patience)
@@ -111,7 +117,11 @@ def order(lab: Lab, file: str, text: str, patience: float) -> bool:
 
 @dataclass
 class Orders:
-    """The acknowledged orders of one client, in their order: number -> when it was sent."""
+    """The orders of one client, which go to one `file` while DRBD runs with one `protocol`.
+
+    `sent` has number -> time for each acknowledged order, and `lost` the numbers of those that the
+    other node lacks. `cut` is the time of the power cut, and `client` a random name for the client.
+    """
 
     file: str
     protocol: str
@@ -129,7 +139,7 @@ class Orders:
         return f"{self.way}: {len(self.lost)} of {len(self.sent)} {LOST}"
 
     @contextmanager
-    def placed(self, lab: Lab) -> Iterator[None]:
+    def keep_placing(self, lab: Lab) -> Iterator[None]:
         """Place one order after the other while the block runs."""
         ended = Event()
 
@@ -137,7 +147,7 @@ class Orders:
             number = 0
             while not ended.wait(0.1):
                 number, began = number + 1, time.monotonic()
-                if order(lab, self.file, f"{self.client}-{number}", 10):
+                if place_order(lab, self.file, f"{self.client}-{number}", 10):
                     self.sent[number] = began
 
         thread = Thread(target=place, daemon=True)
@@ -149,7 +159,7 @@ class Orders:
             thread.join()
 
     def compare_with(self, node: Node) -> None:
-        """Read the file itself: the service could claim anything."""
+        """Set `lost` from the file on this node. We read the file, because the service may lie."""
         text = node.run("grep -a -o %s %s", f"{self.client}-[0-9]*$", f"{drbd.FOLDER}/{self.file}")
         self.lost = set(self.sent) - set(map(int, re.findall(r"-(\d+)", text.stdout)))
 
@@ -159,7 +169,7 @@ class Orders:
 
 def cut_power(server: Node, files: list[str], duration: float, delay: int = 0) -> list[Orders]:
     """Place orders for `duration` seconds, and cut the power. The node stays off."""
-    with ordering(server, files, delay) as clients:
+    with place_orders(server, files, delay) as clients:
         Event().wait(duration)
         progress_events.report_step(f"cutting the power of {server.name}")
         server.power_off()
@@ -167,44 +177,47 @@ def cut_power(server: Node, files: list[str], duration: float, delay: int = 0) -
 
 
 @contextmanager
-def ordering(server: Node, files: list[str], delay: int) -> Iterator[list[Orders]]:
+def place_orders(server: Node, files: list[str], delay: int) -> Iterator[list[Orders]]:
     """Place orders while the block cuts the power, and then count them on the other node.
 
     `delay` holds replication back, in ms. Raises StudentError.
     """
     lab, heir = server.lab, pair.get_peer(server)
-    clients = [Orders(file, drbd.options(server).get("protocol", "?")) for file in files]
+    clients = [Orders(file, drbd.read_options(server).get("protocol", "?")) for file in files]
     server.check_output("sync")  # the cut must not take the student's last changes
     since = fencing.read_clock(heir)
     progress_events.report_step(f"placing orders on {server.name}")
     with ExitStack() as stack:
         if delay:
             stack.enter_context(record_undo(server, NO_DELAY))
-            stack.callback(_without_delay, server)
+            stack.callback(_remove_delay, server)
             server.check_output(DELAY, delay)
         for client in clients:
-            stack.enter_context(client.placed(lab))
+            stack.enter_context(client.keep_placing(lab))
         if not wait_for(lambda: all(client.sent for client in clients), "http"):
             raise StudentError("the service acknowledges orders", "it does not")
         yield clients
         cut = time.monotonic()
     if server.state == "running":
         raise StudentError(f"the cell cuts the power of {server.name}", "it still runs")
-    _until_it_serves(heir, since)
+    _await_takeover(heir, since)
     drill_progress.report_elapsed(cut, f"{heir.name} serves")
     for client in clients:
         client.cut = cut
         client.compare_with(heir)
 
 
-def _until_it_serves(heir: Node, since: float) -> None:
-    """Raises StudentError. A cluster that cannot fence never settles: it tries again and again."""
+def _await_takeover(heir: Node, since: float) -> None:
+    """Wait until `heir` serves. Raises StudentError if it does not.
+
+    A cluster that cannot fence tries again and again, so we give up after its third failure.
+    """
     problem = "it does not serve"
 
     def serves() -> bool:
         return pair.fetch_page(heir.lab) == heir.name
 
-    def decided() -> bool:
+    def is_decided() -> bool:
         nonlocal problem
         if serves():
             problem = ""
@@ -217,13 +230,13 @@ def _until_it_serves(heir: Node, since: float) -> None:
     # At first, only the client asks: a command on an emulated node would slow its takeover down.
     if wait_for(serves, USUAL, patience=STEP, every=EVERY):
         return
-    wait_for(decided, STEP, every=EVERY)
+    wait_for(is_decided, STEP, every=EVERY)
     if problem:
         raise StudentError(f"{heir.name} takes over", problem, "pcs status")
 
 
-def _without_delay(server: Node) -> None:
-    """An interrupted drill leaves the node on."""
+def _remove_delay(server: Node) -> None:
+    """Remove the delay of replication, if an interrupted drill has left the node running."""
     if server.state == "running":
         server.run(NO_DELAY)
 
@@ -233,26 +246,28 @@ def bring_back(node: Node) -> str:
     progress_events.report_step(f"{node.name} boots, and catches up")
     node.start()
     node.wait_for_ssh()
-    both = []
+    double_mounts = []
 
     def has_joined() -> bool:
-        if (mounted := drbd.mounts(node)) and drbd.mounts(pair.get_peer(node)):
-            both.append(f"after its boot, {node.name} mounted {mounted[0]}, as did the other node")
-        return bool(both) or is_whole(node.lab)
+        if (mounted := drbd.list_mounts(node)) and drbd.list_mounts(pair.get_peer(node)):
+            double_mounts.append(
+                f"after its boot, {node.name} mounted {mounted[0]}, as did the other node"
+            )
+        return bool(double_mounts) or is_whole(node.lab)
 
     joined = wait_for(has_joined, STEP, patience=STEP, every=4 * EVERY)
-    if not (joined or _after_resync(node.lab, has_joined)):
+    if not (joined or _retry_after_resync(node.lab, has_joined)):
         return f"after its boot, {node.name} did not get an equal copy and join the cluster"
-    return both[0] if both else ""
+    return double_mounts[0] if double_mounts else ""
 
 
 def lose_the_primary(lab: Lab) -> Verdicts:
-    """The drill of the final check."""
-    server = serving(lab)
+    """Cut the primary's power while a client places orders, and bring that node back."""
+    server = wait_for_server(lab)
     try:
         (client,) = cut_power(server, [SAFE], 3)
         during = repr(client) if client.lost else ""
-        if not during and not order(lab, SAFE, "after the failover", seconds("http")):
+        if not during and not place_order(lab, SAFE, "after the failover", seconds("http")):
             during = "after the failover, the service acknowledges no order"
     except StudentError as error:
         during = error.one_line
@@ -268,8 +283,8 @@ def lose_the_primary(lab: Lab) -> Verdicts:
 
 
 def could_take_over(spare: Node) -> bool:
-    """Whether the cluster would promote this node's copy if the other node died now."""
-    if drbd.state(spare).disk != "UpToDate":
+    """Tell whether the cluster would promote this node's copy if the other node died now."""
+    if drbd.read_state(spare).disk != "UpToDate":
         return False
     lost = ("--quorum", "true", "--node-fail", pair.get_peer(spare).name)
     # The score in the CIB may be old. The agent renews it when it hears of the loss.
@@ -279,7 +294,7 @@ def could_take_over(spare: Node) -> bool:
 
 
 @contextmanager
-def replication_cut(lab: Lab) -> Iterator[None]:
+def drop_replication(lab: Lab) -> Iterator[None]:
     """Drop DRBD's packets. Those of corosync still arrive."""
     with ExitStack() as stack:
         for node in pair.members(lab):
@@ -290,16 +305,16 @@ def replication_cut(lab: Lab) -> Iterator[None]:
 
 def cut_replication(lab: Lab) -> Verdicts:
     """Place an order that only the primary can store, and see whether the old copy could win."""
-    spare, during = pair.get_peer(serving(lab)), ""
+    spare, during = pair.get_peer(wait_for_server(lab)), ""
     progress_events.report_step("cutting replication, and placing an order")
-    with replication_cut(lab):
-        if not order(lab, SAFE, "without a copy", max(STEP, seconds(STEP) / 2)):
+    with drop_replication(lab):
+        if not place_order(lab, SAFE, "without a copy", max(STEP, seconds(STEP) / 2)):
             during = "without its peer, the primary acknowledges no order"
         elif could_take_over(spare):
             during = f"an order was acknowledged, and {spare.name} could take over without it"
     progress_events.report_step("replication is back; waiting for the copy")
     whole = partial(is_whole, lab)
-    if not (wait_for(whole, "resource", every=EVERY) or _after_resync(lab, whole)):
+    if not (wait_for(whole, "resource", every=EVERY) or _retry_after_resync(lab, whole)):
         return Verdicts(during, f"when the link was back, {spare.name} got no equal copy")
     if not wait_for(lambda: could_take_over(spare), "daemon", every=EVERY):
         return Verdicts(during, f"{spare.name} has an equal copy, but would not be promoted")

@@ -39,17 +39,17 @@ GUIDE, SBD = "The DRBD 8.4 User's Guide", "sbd(8)"
 def test_sbd(lab: Lab) -> None:
     """On both nodes, sbd watches the shared disk, and waits after a boot"""
 
-    def problem(node: Node) -> str:
+    def find_problem(node: Node) -> str:
         if (state := read_service_state(node, "sbd")) != "active":
             return f"sbd is {state}"
         return (
-            sbd.problem(node)
+            sbd.find_problem(node)
             or find_boot_problem(node, "pacemaker.service")
             or find_boot_problem(node, "sbd.service")
         )
 
     expected = "sbd runs with the shared disk and the watchdog, and waits after a boot"
-    require_no_problem(members(lab), problem, expected, "systemctl status sbd", "daemon")
+    require_no_problem(members(lab), find_problem, expected, "systemctl status sbd", "daemon")
 
 
 @check(
@@ -63,7 +63,7 @@ def test_sbd(lab: Lab) -> None:
 def test_fencing(lab: Lab) -> None:
     """Each node could fence the other one through the disk, and only one would win"""
 
-    def problem(node: Node) -> str:
+    def find_problem(node: Node) -> str:
         peer, devices = pair.get_peer(node).name, stonith.read_devices(node)
         usable = [devices[name] for name in stonith.list_devices_for(node, peer) if name in devices]
         by_disk = [device for device in usable if device.agent == "fence_sbd"]
@@ -75,13 +75,13 @@ def test_fencing(lab: Lab) -> None:
     expected = "a device that can fence the other node through the disk"
     require_no_problem(
         members(lab),
-        problem,
+        find_problem,
         expected,
         "pcs stonith config",
         "membership",
-        says=lambda node, seen: explain_cannot_fence(node, pair.get_peer(node), seen),
+        says=lambda node, problem: explain_cannot_fence(node, pair.get_peer(node), problem),
     )
-    race = timing.race_problem(lab[1])
+    race = timing.find_race_problem(lab[1])
     require(
         not race,
         expected=f"on a cut link, one node has a head start of more than {timing.LEAD} s",
@@ -110,13 +110,13 @@ def _resynced(lab: Lab) -> None:
 def test_copies(lab: Lab) -> None:
     """Both nodes have an equal copy, and a write waits for both"""
 
-    def problem(node: Node) -> str:
-        options = drbd.options(node)
+    def find_setting_problem(node: Node) -> str:
+        options = drbd.read_options(node)
         if options.get("protocol") != "C":
             return f"DRBD runs with {drbd.describe_protocol(options)}"
         if options.get("allow-two-primaries") == "yes":
             return "DRBD allows two primaries"
-        differs = drbd.not_in_force(node)
+        differs = drbd.find_unloaded_change(node)
         if not differs:
             return ""
         return Problem(
@@ -125,14 +125,19 @@ def test_copies(lab: Lab) -> None:
             command=f"drbdadm --dry-run adjust {drbd.NAME}",
         )
 
-    def unequal(node: Node) -> str:
-        return drbd.state(node).problem
+    def find_copy_problem(node: Node) -> str:
+        return drbd.read_state(node).problem
 
     expected = "Connected and UpToDate, with protocol C, as in the file"
     require_no_problem(
-        members(lab), unequal, expected, "drbdadm status", "resource", says=_findings.unequal
+        members(lab),
+        find_copy_problem,
+        expected,
+        "drbdadm status",
+        "resource",
+        says=_findings.explain_unequal_copies,
     )
-    require_no_problem(members(lab), problem, expected, "drbdadm status", "now")
+    require_no_problem(members(lab), find_setting_problem, expected, "drbdadm status", "now")
 
 
 @check(
@@ -145,28 +150,28 @@ def test_copies(lab: Lab) -> None:
 def test_mounted(lab: Lab) -> None:
     """One node has the replicated device on /srv/data"""
 
-    def view(node: Node) -> str:
+    def read_source(node: Node) -> str:
         source = node.run("findmnt --noheadings --output SOURCE %s", drbd.FOLDER).stdout
         return " ".join(source.split()) or "nothing"
 
     require_soon(
-        lambda: lab.each(view, members(lab)),
-        lambda seen: sorted(seen.values()) == [drbd.DEVICE, "nothing"],
+        lambda: lab.each(read_source, members(lab)),
+        lambda sources: sorted(sources.values()) == [drbd.DEVICE, "nothing"],
         within="resource",
         expected=f"{drbd.DEVICE} on one node, and nothing on the other one",
         command=f"findmnt {drbd.FOLDER}",
-        says=_findings.mounted,
+        says=_findings.explain_mounts,
     )
 
 
 def _require_files(lab: Lab, prefix: str) -> None:
-    """Each member's name with this prefix is a file on the replicated disk."""
+    """Raise Mismatch unless the replicated disk has a file PREFIX-NODE for each member."""
     wanted = [f"{prefix}-{node.name}" for node in members(lab)]
-    there = []
+    present = []
     for node in members(lab):
-        if drbd.mounts(node):
-            there += node.run("ls %s", drbd.FOLDER).stdout.split()
-    lacking = [name for name in wanted if name not in there]
+        if drbd.list_mounts(node):
+            present += node.run("ls %s", drbd.FOLDER).stdout.split()
+    lacking = [name for name in wanted if name not in present]
     require(
         not lacking,
         expected=f"{drbd.FOLDER} has {' and '.join(wanted)}",
@@ -202,9 +207,10 @@ def test_reunited(lab: Lab) -> None:
     _require_files(lab, "order")
 
 
-def _clone_problem(node: Node, cib: Element) -> str:
-    known = effective.resources(node, cib, node.name)
-    if absent := [name for name in (DISK, FILES, ADDRESS, SERVICE) if name not in known]:
+def _find_resource_problem(node: Node, cib: Element) -> str:
+    """Say what is wrong with the resources, their monitors or their units; empty if nothing."""
+    resources = effective.resources(node, cib, node.name)
+    if absent := [name for name in (DISK, FILES, ADDRESS, SERVICE) if name not in resources]:
         return f"there is no resource {absent[0]}"
     if DISK not in pacemaker.status(node).promotable:
         return f"{DISK} is no promotable clone"
@@ -213,8 +219,8 @@ def _clone_problem(node: Node, cib: Element) -> str:
         hint = f"give it a frequent monitor with `role={role}` and its own interval"
         return Problem(f"in the role {role}, {DISK} has {why}", hint)
     for name in (FILES, ADDRESS, SERVICE):
-        if (seen := check_monitors(known[name])) is not True:
-            return f"{name} has {seen}"
+        if (result := check_monitors(resources[name])) is not True:
+            return f"{name} has {result}"
     for unit in ("drbd.service", "orders.service", "srv-data.mount"):
         if not find_boot_problem(node, unit):
             return f"systemd starts {unit} at boot, behind the cluster's back"
@@ -232,10 +238,12 @@ def test_managed(lab: Lab, cib: Element) -> None:
     """The cluster alone runs DRBD and the service, and monitors all of it"""
     expected = f"the promotable clone {DISK}, and {FILES}, {ADDRESS} and {SERVICE}, all monitored"
     command = "pcs resource config"
-    require_no_problem(members(lab), lambda node: _clone_problem(node, cib), expected, command)
-    pair.require_recovery(timing.first_start(lab[1], cib), DISK, FILES, ADDRESS, SERVICE)
+    require_no_problem(
+        members(lab), lambda node: _find_resource_problem(node, cib), expected, command
+    )
+    pair.require_recovery(timing.simulate_first_start(lab[1], cib), DISK, FILES, ADDRESS, SERVICE)
 
-    def view() -> dict[str, list[str]]:
+    def read_view() -> dict[str, list[str]]:
         status, server = pacemaker.status(lab[1]), pair.fetch_page(lab)
         return {
             "promoted": [place for name, place in status.promoted if name == DISK],
@@ -243,21 +251,21 @@ def test_managed(lab: Lab, cib: Element) -> None:
         }
 
     require_soon(
-        view,
-        lambda seen: bool(seen["promoted"]) and seen["promoted"] == seen["the page comes from"],
+        read_view,
+        lambda view: bool(view["promoted"]) and view["promoted"] == view["the page comes from"],
         within="failover",
         expected="the service answers on the promoted node",
         command="pcs status; curl $VIP",
     )
 
 
-def _flaw_of_switch(server: Node, cib: Element) -> str:
-    """What would go wrong if the other node became the primary; empty if nothing."""
+def _find_switch_flaw(server: Node, cib: Element) -> str:
+    """Say what would go wrong if the other node became the primary; empty if nothing."""
     heir = pair.get_peer(server).name
-    free = scheduler.copy_without_locations(cib)
+    unconstrained = scheduler.copy_without_locations(cib)
     for name in (FILES, ADDRESS, SERVICE):  # only a mandatory rule may move it, not luck
-        free = scheduler.copy_with_preference(free, name, server.name, 100_000)
-    graph = scheduler.compute_graph(server, promotions.copy_with_primary(free, heir, DISK))
+        unconstrained = scheduler.copy_with_preference(unconstrained, name, server.name, 100_000)
+    graph = scheduler.compute_graph(server, promotions.copy_with_primary(unconstrained, heir, DISK))
     steps = promotions.index_steps(graph)
     for name in (FILES, ADDRESS, SERVICE):
         if (name, "start") not in steps or steps[name, "start"].get("on_node") != heir:
@@ -296,7 +304,7 @@ def _flaw_of_switch(server: Node, cib: Element) -> str:
 )
 def test_together(lab: Lab, cib: Element) -> None:
     """The service follows the primary, in the right order"""
-    flaw = _flaw_of_switch(pair.wait_for_server(lab), cib)
+    flaw = _find_switch_flaw(pair.wait_for_server(lab), cib)
     require(
         not flaw,
         expected="when the roles change: stop, unmount, demote, promote, mount, start",
@@ -324,28 +332,28 @@ def test_healthy(lab: Lab) -> None:
 def partition(lab: Lab) -> Verdicts:
     """The drill tries one node as the primary. Equal files prove the same for the other one."""
 
-    def handlers(node: Node) -> list[str]:
+    def read_handlers(node: Node) -> list[str]:
         lines = [line.split() for line in node.run("drbdadm dump %s", drbd.NAME).stdout.split("\n")]
         wanted = ("fencing", "fence-peer", "unfence-peer", "after-resync-target")
         return sorted(" ".join(words) for words in lines if words and words[0] in wanted)
 
     require_soon(
-        lambda: lab.each(handlers, members(lab)),
-        lambda seen: len({tuple(lines) for lines in seen.values()}) == 1,
+        lambda: lab.each(read_handlers, members(lab)),
+        lambda by_node: len({tuple(lines) for lines in by_node.values()}) == 1,
         within="now",
         expected="the same fencing policy and handlers on both nodes",
         command=f"drbdadm dump {drbd.NAME}",
     )
     expected = "the handler's timeout outlasts a fencing, and is 10 s or more below that of promote"
-    require_no_problem(members(lab), timing.handler_problem, expected, "drbdadm dump", "now")
+    require_no_problem(members(lab), timing.find_handler_problem, expected, "drbdadm dump", "now")
     # An old constraint would pass for the handler's, and the drill would then remove it.
-    spare = pair.get_peer(shop.serving(lab))
+    spare = pair.get_peer(shop.wait_for_server(lab))
     require(
         wait_for(lambda: shop.could_take_over(spare), "daemon", every=shop.EVERY),
         expected="before the drill, the other node could take over",
         observed=f"{spare.name} would not be promoted; a constraint may be left from earlier",
         command="pcs constraint --full",
-        says=lambda: _findings.barred(spare),
+        says=lambda: _findings.explain_barred_spare(spare),
     )
     return run_drill(shop.cut_replication, lab, Verdicts)
 
@@ -365,7 +373,7 @@ def test_stale_copy(partition: Verdicts) -> None:
         expected="an order is acknowledged, and only after the other node is ruled out",
         observed=partition.during,
         command="pcs constraint --full; drbdadm status",
-        says=lambda: _findings.stale(get_current_lab(), partition.during),
+        says=lambda: _findings.explain_stale_copy(get_current_lab(), partition.during),
     )
 
 
@@ -383,7 +391,7 @@ def test_forgiven(partition: Verdicts) -> None:
         expected="an equal copy, which the cluster would promote",
         observed=partition.after,
         command="pcs constraint --full; drbdadm status",
-        says=lambda: _findings.returned(get_current_lab(), partition.after),
+        says=lambda: _findings.explain_no_secondary(get_current_lab(), partition.after),
     )
 
 
@@ -406,7 +414,7 @@ def test_no_loss(power_cut: Verdicts) -> None:
         expected="the other node takes over, and has every acknowledged order",
         observed=power_cut.during,
         command="pcs status",
-        says=lambda: _findings.loss(get_current_lab(), power_cut.during),
+        says=lambda: _findings.explain_failed_takeover(get_current_lab(), power_cut.during),
     )
 
 
@@ -424,5 +432,5 @@ def test_returns(power_cut: Verdicts) -> None:
         expected="it catches up, and mounts nothing",
         observed=power_cut.after,
         command=f"drbdadm status; findmnt {drbd.FOLDER}",
-        says=lambda: _findings.returned(get_current_lab(), power_cut.after),
+        says=lambda: _findings.explain_no_secondary(get_current_lab(), power_cut.after),
     )

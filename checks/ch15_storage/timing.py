@@ -1,4 +1,4 @@
-"""Whether the delays and timeouts of chapter 15 fit together when the link is cut.
+"""Test whether the delays and timeouts of chapter 15 fit together when the link is cut.
 
 A drill sees only one outcome of a race, so these functions compute the worst case.
 """
@@ -25,8 +25,8 @@ MARGIN = 10
 Wait = tuple[int, int]
 
 
-def lead_problem(first: Wait, second: Wait, priority: int) -> str:
-    """Why two nodes that wait so long could both write their pills; empty if they could not.
+def find_lead_problem(first: Wait, second: Wait, priority: int) -> str:
+    """Say why two nodes that wait so long could both write their pills; empty if they could not.
 
     `priority` is a delay that one of them adds. It moves with the resources, so we try both.
     """
@@ -50,29 +50,32 @@ def lead_problem(first: Wait, second: Wait, priority: int) -> str:
     return ""
 
 
-def race_problem(node: Node) -> str:
-    """Why a cut link could reset both nodes; empty if it could not."""
+def find_race_problem(node: Node) -> str:
+    """Say why a cut link could reset both nodes; empty if it could not."""
     cib, members = pacemaker.cib(node), pair.members(node.lab)
-    first, second = (pair.compute_device_delays(one, cib) for one in members)
+    first, second = (pair.compute_device_delays(member, cib) for member in members)
     for place in members:  # a fence device counts for the priority of the node that runs it
         moved = cib
         for device in stonith.read_devices(node):
             moved = scheduler.only_on(moved, device, place.name)
         state = scheduler.apply_transition(node, moved)
-        priority = max(_priority_delay_for(one, state) for one in members)
-        if problem := lead_problem(first, second, priority):
+        priority = max(_simulate_priority_delay(member, state) for member in members)
+        if problem := find_lead_problem(first, second, priority):
             return problem
     return ""
 
 
-def _priority_delay_for(target: Node, cib: Element) -> int:
+def _simulate_priority_delay(target: Node, cib: Element) -> int:
+    """Return the seconds that the scheduler would wait before it fences this node."""
     graph = scheduler.compute_graph(target, cib, "--quorum", "true", "--node-fail", target.name)
     fences = graph.iterfind(".//crm_event[@operation='stonith']/attributes")
-    return max((int(one.get("CRM_meta_priority_fencing_delay", "0")) for one in fences), default=0)
+    return max(
+        (int(fence.get("CRM_meta_priority_fencing_delay", "0")) for fence in fences), default=0
+    )
 
 
 def parse_handler_timeout(dump: str) -> int | None:
-    """The timeout of crm-fence-peer.sh in the output of `drbdadm dump`; None without that script.
+    """Return the timeout of crm-fence-peer.sh in `drbdadm dump`; None without that script.
 
     The last line and the last option count. A value that is no number counts as 0.
     """
@@ -85,22 +88,22 @@ def parse_handler_timeout(dump: str) -> int | None:
     return int(values[-1]) if re.fullmatch("[0-9]{1,9}", values[-1]) else 0
 
 
-def first_start(node: Node, cib: Element) -> Element:
-    """The transition graph that would start everything, with this node as the primary."""
+def simulate_first_start(node: Node, cib: Element) -> Element:
+    """Return the transition graph that would start everything, with this node as the primary."""
     empty = scheduler.all_restarted(
         scheduler.copy_without_locations(promotions.copy_as_managed(cib))
     )
     return scheduler.compute_graph(node, promotions.copy_with_primary(empty, node.name, DISK))
 
 
-def handler_problem(node: Node) -> str:
-    """Why the timeout of this node's fence handler is too short or too long; empty if it fits."""
+def find_handler_problem(node: Node) -> str:
+    """Say why the timeout of this node's fence handler is too short or too long, if it is."""
     # Only the dump of all resources has the section `common`, which comes first.
     timeout = parse_handler_timeout(node.run("drbdadm dump all").stdout)
     if timeout is None:  # the drill shows what happens then
         return ""
-    cib, values = pacemaker.cib(node), corosync.cmap(node)
-    needed = sum(int(values[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1e3
+    cib, cmap = pacemaker.cib(node), corosync.cmap(node)
+    needed = sum(int(cmap[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1e3
     priority_delay = pair.read_priority_delay(node, cib)
     _, longest_device_delay = pair.compute_device_delays(pair.get_peer(node), cib)
     needed += priority_delay + longest_device_delay
@@ -111,7 +114,7 @@ def handler_problem(node: Node) -> str:
             "raise the handler's `--timeout` on both nodes; a fencing takes token and consensus, "
             "your delay, and `msgwait`",
         )
-    promote = promotions.index_steps(first_start(node, cib)).get((DISK, "promote"))
+    promote = promotions.index_steps(simulate_first_start(node, cib)).get((DISK, "promote"))
     if promote is None:
         return ""
     for attributes in promote.iterfind("attributes"):

@@ -18,7 +18,7 @@ from halab.lab.lab import Lab
 
 from .puzzle import NODES, SHADOW, Demand, Event, Puzzle, compare
 from .puzzles import PUZZLES
-from .simulation import SIMULATE, Outcome, Refused, scores, simulate
+from .simulation import SIMULATE, Outcome, Refused, simulate, simulate_scores
 
 #: The scheduler breaks a tie by the order of the nodes' names, which this swap reverses.
 SWAP = {NODES[0]: NODES[-1], NODES[-1]: NODES[0]}
@@ -48,7 +48,7 @@ def judge(shell: Shell, name: str, answer: Element) -> None:
     puzzle, cib = PUZZLES[name], deepcopy(answer)
     given = puzzle.cib()
     for path in ("configuration/resources//primitive", "configuration/nodes/node"):
-        if gone := _names(given, path) - _names(cib, path):
+        if gone := _collect_names(given, path) - _collect_names(cib, path):
             lost = ", ".join(sorted(gone))
             raise StudentError(f"the customer still needs {lost}", fix="do not delete or rename it")
     cib[:] = [*cib.findall("configuration"), *given.findall("status")]
@@ -61,42 +61,48 @@ def judge(shell: Shell, name: str, answer: Element) -> None:
         raise StudentError(f"pacemaker refuses your answer: {refusal.expected}", fix=fix) from None
     for played in (rows, swapped):
         if not all(row.demand.holds for row in played):
-            raise _verdict(shell, name, played, rows)
+            raise _build_mismatch(shell, name, played, rows)
 
 
-def _names(cib: Element, path: str) -> set[str]:
-    return {one.get("uname", one.get("id", "")) for one in cib.iterfind(path)}
+def _collect_names(cib: Element, path: str) -> set[str]:
+    """Return the names of the nodes, or the ids of the resources, that a path selects."""
+    return {element.get("uname", element.get("id", "")) for element in cib.iterfind(path)}
 
 
 def _play(shell: Shell, puzzle: Puzzle, cib: Element, swap: dict[str, str]) -> list[Row]:
-    """Play the events up to the first that goes wrong. Only the scheduler sees swapped names."""
+    """Play the events up to the first that goes wrong, and return each judged demand.
 
-    def renamed(text: str) -> str:
+    The scheduler gets the nodes' names as `swap` changes them, and the result has the real ones.
+    """
+
+    def swap_names(text: str) -> str:
         return re.sub(r"\w+", lambda word: swap.get(word[0].lower(), word[0]), text)
 
-    def renamed_xml(xml: Element) -> Element:
-        return pacemaker.parse(renamed(etree.tostring(xml).decode()), xml.tag)
+    def swap_names_in_xml(xml: Element) -> Element:
+        return pacemaker.parse(swap_names(etree.tostring(xml).decode()), xml.tag)
 
-    rows, cib = [], renamed_xml(cib)
-    resources = sorted(_names(puzzle.cib(), ".//primitive"))
+    rows, cib = [], swap_names_in_xml(cib)
+    resources = sorted(_collect_names(puzzle.cib(), ".//primitive"))
     for step in puzzle.steps:
-        outcome = simulate(shell, cib, renamed(step.event.options), renamed(step.event.change))
+        outcome = simulate(
+            shell, cib, swap_names(step.event.options), swap_names(step.event.change)
+        )
         before, cib = cib, outcome.cib
-        outcome = Outcome(renamed_xml(outcome.status), renamed_xml(outcome.graph), cib)
-        found = []
-        for name in sorted(_names(outcome.status, "resources//resource[@managed='false']")):
-            found.append(Demand(False, f"the cluster manages {name}", f"{name} is unmanaged"))
+        outcome = Outcome(swap_names_in_xml(outcome.status), swap_names_in_xml(outcome.graph), cib)
+        demands = []
+        for name in sorted(_collect_names(outcome.status, "resources//resource[@managed='false']")):
+            demands.append(Demand(False, f"the cluster manages {name}", f"{name} is unmanaged"))
         for node in outcome.nodes("standby"):
             name = node.get("name", "")
-            found.append(Demand(False, f"{name} stays in use", f"{name} is in standby"))
-        found += compare(step, outcome, resources)
-        rows += [Row(step.event, demand, before) for demand in found]
+            demands.append(Demand(False, f"{name} stays in use", f"{name} is in standby"))
+        demands += compare(step, outcome, resources)
+        rows += [Row(step.event, demand, before) for demand in demands]
         if not all(row.demand.holds for row in rows):
             break
     return rows
 
 
-def _verdict(shell: Shell, name: str, rows: list[Row], unswapped: list[Row]) -> Mismatch:
+def _build_mismatch(shell: Shell, name: str, rows: list[Row], unswapped: list[Row]) -> Mismatch:
     """Return the mismatch for the first demand in `rows` that does not hold.
 
     If `rows` are not the `unswapped` ones, the answer was right only by the order of the names.
@@ -119,7 +125,7 @@ def _verdict(shell: Shell, name: str, rows: list[Row], unswapped: list[Row]) -> 
 
     def show_scores() -> None:
         if same := next((row for row in unswapped if row.event is event), None):
-            evidence.extend(_scores(shell, same))
+            evidence.extend(_tabulate_scores(shell, same))
 
     if wrong.demand.is_about_place:
         explain_safely(show_scores)
@@ -156,9 +162,12 @@ def _list_commands(name: str, rows: list[Row], failed: Event) -> Evidence:
     return Evidence(title=title, lines=commands)
 
 
-def _scores(shell: Shell, row: Row) -> list[Evidence]:
+def _tabulate_scores(shell: Shell, row: Row) -> list[Evidence]:
+    """Return a table of the scores at a row's event, in a list that is empty without scores."""
     table = [["resource", *NODES]]
-    for name, by_node in scores(shell, row.before, row.event.options, row.event.change).items():
+    for name, by_node in simulate_scores(
+        shell, row.before, row.event.options, row.event.change
+    ).items():
         table.append([name, *(by_node.get(node, "") for node in NODES)])
     title = "The scores after that event, of which the highest wins unless it is below 0:"
     return [Evidence(title=title, table=table)] if len(table) > 1 else []

@@ -1,4 +1,8 @@
-"""A puzzle is a configuration, some events, and what must hold after each."""
+"""The parts of a placement puzzle, and the comparison of its demands with a simulation.
+
+A puzzle is a configuration, some events, and what must hold after each. `puzzles.py` has the
+chapter's puzzles, and `grading.py` plays them.
+"""
 
 from dataclasses import dataclass, field
 
@@ -54,8 +58,9 @@ class Step:
 
 @dataclass(frozen=True)
 class Puzzle:
-    """The parts of a CIB are short XML: a set has its pairs as attributes, and ids may be missing.
+    """A customer's configuration, and the steps by which we judge the student's change of it.
 
+    The parts of the CIB are short XML: a set has its pairs as attributes, and ids may be missing.
     `nodes` has what lies inside each node's element.
     """
 
@@ -66,7 +71,7 @@ class Puzzle:
     nodes: tuple[str, ...] = ("", "", "")
 
     def cib(self) -> Element:
-        """The whole CIB. Its nodes are online, and have started nothing yet."""
+        """Return the whole CIB. Its nodes are online, and have started nothing yet."""
         nodes = states = ""
         for number, (name, inside) in enumerate(zip(NODES, self.nodes, strict=True), 1):
             nodes += f'<node id="{number}" uname="{name}">{inside}</node>'
@@ -78,13 +83,16 @@ class Puzzle:
             for key, value in scheduler.DUMMY.items():
                 primitive.set(key, primitive.get(key, value))
         for parent in list(cib.iter()):
-            for one in parent:
-                if one.tag in SETS:
-                    _expand(one, one.get("id") or f"{parent.tag}-{parent.get('id')}-{one.tag}")
+            for child in parent:
+                if child.tag in SETS:
+                    _expand(
+                        child, child.get("id") or f"{parent.tag}-{parent.get('id')}-{child.tag}"
+                    )
         return cib
 
 
 def _expand(pairs: Element, name: str) -> None:
+    """Turn the attributes of a set into nvpairs, and give the set the id `name`."""
     values = {str(key): value for key, value in pairs.items() if key != "id"}
     pairs.clear()
     pairs.set("id", name)

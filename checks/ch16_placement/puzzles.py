@@ -1,4 +1,8 @@
-"""The puzzles of chapter 16, by the names of their exercises. The notebook has their words."""
+"""The puzzles of chapter 16, by the names of their exercises. The notebook tells their stories.
+
+The small functions are named so that a puzzle reads like its story. Some return an event, and the
+others a piece of XML.
+"""
 
 from .puzzle import Event, Puzzle, Step
 
@@ -27,6 +31,7 @@ def returns(node: str) -> Event:
 
 
 def only_stopped(resource: str, before: str = "") -> Event:
+    """Return the event that stops `resource`, and starts the one that was stopped `before`."""
     role = "crm_resource -r {} --meta -p target-role -v {}"
     again = f"{role.format(before, 'Started')}; " if before else ""
     return Event(
@@ -35,31 +40,36 @@ def only_stopped(resource: str, before: str = "") -> Event:
 
 
 def reports(node: str, name: str, value: str) -> Event:
+    """Return the event in which a node's attribute gets a value."""
     change = f"crm_attribute -N {node} -n '{name}' -v {value}"
     return Event(f"{name} of {node} becomes {value}", change=change)
 
 
 def at(day: str, time: str, event: Event | None = None) -> Event:
+    """Return the event in which the clock shows this time, and `event` happens, if given."""
     words, options = (f": {event.words}", event.options) if event else ("", "")
     return Event(f"{day}, {time}{words}", f"--set-datetime '{DAYS[day]} {time}:00' {options}")
 
 
-def plain(*names: str, inside: str = "") -> str:
+def primitives(*names: str, inside: str = "") -> str:
+    """Return the XML of a dummy primitive for each name, with the XML `inside` in each."""
     return "".join(f'<primitive id="{name}">{inside}</primitive>' for name in names)
 
 
 def clone(name: str) -> str:
-    return f'<clone id="{name}Clone">{plain(name)}</clone>'
+    """Return the XML of a clone NAMEClone around a dummy primitive."""
+    return f'<clone id="{name}Clone">{primitives(name)}</clone>'
 
 
-def likes(resource: str, node: str, score: object) -> str:
+def prefers(resource: str, node: str, score: object) -> str:
+    """Return the XML of a location constraint."""
     name = f"{resource.lower()}-on-{node}"
     return f'<rsc_location id="{name}" rsc="{resource}" node="{node}" score="{score}"/>'
 
 
 PUZZLES = {
     "ranking": Puzzle(
-        plain("Mail"),
+        primitives("Mail"),
         [
             Step(START, {"Mail": "oak"}),
             Step(fails("oak"), {"Mail": "elm"}),
@@ -69,37 +79,39 @@ PUZZLES = {
         ],
     ),
     "licence": Puzzle(
-        plain("Billing"),
+        primitives("Billing"),
         [
             Step(START, {"Billing": "ash or elm"}),
             Step(fails("ash"), {"Billing": "elm"}),
             Step(fails("elm"), {"Billing": ""}),
             Step(returns("ash"), {"Billing": "ash"}),
         ],
-        likes("Billing", "ash", "INFINITY") + likes("Billing", "elm", "INFINITY"),
+        prefers("Billing", "ash", "INFINITY") + prefers("Billing", "elm", "INFINITY"),
     ),
     "elbow-room": Puzzle(
-        plain("Reports", "Shop"),
+        primitives("Reports", "Shop"),
         [
             Step(START, {"Shop": "oak", "Reports": "elm"}),
             Step(fails("oak"), {"Shop": "elm", "Reports": "ash"}),
             Step(fails("ash"), {"Shop": "elm", "Reports": "elm"}),
             Step(returns("ash"), apart=("Shop", "Reports")),
         ],
-        "".join(likes(name, "oak", 200) + likes(name, "elm", 100) for name in ("Shop", "Reports")),
+        "".join(
+            prefers(name, "oak", 200) + prefers(name, "elm", 100) for name in ("Shop", "Reports")
+        ),
     ),
     "homesick": Puzzle(
-        f'<group id="Shop">{plain("Disk", "Address", "Web")}</group>{plain("Wiki")}',
+        f'<group id="Shop">{primitives("Disk", "Address", "Web")}</group>{primitives("Wiki")}',
         [
             Step(START, {"Web": "oak", "Wiki": "oak"}),
             Step(fails("oak"), together=("Disk", "Address", "Web")),
             Step(returns("oak"), dict.fromkeys(("Disk", "Address", "Web"), "oak"), calm=("Wiki",)),
         ],
-        likes("Shop", "oak", 200) + likes("Wiki", "oak", 90),
+        prefers("Shop", "oak", 200) + prefers("Wiki", "oak", 90),
         STICKY,
     ),
     "side-by-side": Puzzle(
-        plain("Db", "Cache", "App", "Web"),
+        primitives("Db", "Cache", "App", "Web"),
         [
             Step(
                 START,
@@ -112,7 +124,7 @@ PUZZLES = {
         ],
     ),
     "tenants": Puzzle(
-        plain("Files", "Web", "Ftp"),
+        primitives("Files", "Web", "Ftp"),
         [
             Step(START, dict.fromkeys(("Files", "Web", "Ftp"), "oak")),
             Step(fails("oak"), together=("Files", "Web", "Ftp")),
@@ -122,7 +134,7 @@ PUZZLES = {
             Step(only_stopped("Ftp", "Web"), {"Ftp": ""}, together=("Files", "Web")),
             Step(only_stopped("Files", "Ftp"), {"Files": "", "Web": "", "Ftp": ""}),
         ],
-        likes("Files", "oak", 100),
+        prefers("Files", "oak", 100),
     ),
     "ripple": Puzzle(
         clone("Mount") + clone("App"),
@@ -136,7 +148,7 @@ PUZZLES = {
     ),
     "readers": Puzzle(
         '<clone id="DbClone"><primitive id="Db" type="Stateful"/>'
-        f'<meta_attributes promotable="true"/></clone>{plain("WriteIP", "ReadIP")}',
+        f'<meta_attributes promotable="true"/></clone>{primitives("WriteIP", "ReadIP")}',
         [
             Step(START, {PRIMARY: "oak", "WriteIP": "oak", "ReadIP": "ash or elm"}),
             Step(fails("ash"), {PRIMARY: "oak", "WriteIP": "oak", "ReadIP": "elm"}),
@@ -152,7 +164,7 @@ PUZZLES = {
         nodes=tuple(f'<instance_attributes master-Db="{score}"/>' for score in (500, 900, 1000)),
     ),
     "crowded": Puzzle(
-        plain("Archive", "Reports", "Shop", inside='<utilization memory="6"/>'),
+        primitives("Archive", "Reports", "Shop", inside='<utilization memory="6"/>'),
         [
             Step(START, apart=("Archive", "Reports", "Shop")),
             Step(fails("ash"), {"Archive": ""}, apart=("Reports", "Shop")),
@@ -163,17 +175,17 @@ PUZZLES = {
         nodes=('<utilization memory="8"/>',) * 3,
     ),
     "sick-disk": Puzzle(
-        plain("Shop") + clone("Smart"),
+        primitives("Shop") + clone("Smart"),
         [
             Step(reports("oak", "#health-smart", "yellow"), {"Shop": "oak"}),
             Step(reports("oak", "#health-smart", "red"), {"Shop": "elm", "Smart": ALL}),
             Step(reports("elm", "#health-smart", "red"), {"Shop": "ash", "Smart": ALL}),
             Step(reports("oak", "#health-smart", "green"), {"Shop": "oak"}),
         ],
-        likes("Shop", "oak", 200) + likes("Shop", "elm", 100),
+        prefers("Shop", "oak", 200) + prefers("Shop", "elm", 100),
     ),
     "after-hours": Puzzle(
-        plain("Shop"),
+        primitives("Shop"),
         [
             Step(at("Monday", "08:00", fails("oak")), {"Shop": "ash or elm"}),
             Step(at("Monday", "08:59", returns("oak")), {"Shop": "oak"}),
@@ -184,19 +196,19 @@ PUZZLES = {
             Step(at("Friday", "16:59", returns("oak")), calm=("Shop",)),
             Step(at("Saturday", "12:00"), {"Shop": "oak"}),
         ],
-        likes("Shop", "oak", 100),
+        prefers("Shop", "oak", 100),
     ),
 }
 
 #: The cluster of the last section. Db and Files each have two nodes, but share only oak.
 AUDIT = Puzzle(
-    plain("Cache", "Db", "Files", "Web"),
+    primitives("Cache", "Db", "Files", "Web"),
     [],
     '<rsc_location id="db-not-on-ash" rsc="Db" node="ash" score="-INFINITY"/>'
     '<rsc_location id="cli-ban-Files-on-elm" rsc="Files" role="Started" node="elm" '
     'score="-INFINITY"/>'
-    + likes("Cache", "elm", 50)
-    + likes("Web", "ash", 50)
+    + prefers("Cache", "elm", 50)
+    + prefers("Web", "ash", 50)
     + '<rsc_colocation id="db-with-files" rsc="Db" with-rsc="Files" score="INFINITY"/>'
     '<rsc_order id="files-then-db" first="Files" then="Db"/>'
     '<rsc_order id="db-then-web" first="Db" then="Web"/>'

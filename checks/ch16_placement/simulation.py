@@ -1,4 +1,7 @@
-"""One run of crm_simulate(8) on a CIB, and what the cluster looks like afterwards."""
+"""Run crm_simulate(8) once on a CIB, and read what the cluster looks like afterwards.
+
+The grading of the puzzles and `halab audit` both use this.
+"""
 
 import re
 import shlex
@@ -64,37 +67,41 @@ class Outcome:
     cib: Element
 
     def nodes(self, state: str) -> list[Element]:
-        """The nodes that are `online`, `unclean`, or in `standby`."""
+        """Return the nodes that are `online`, `unclean`, or in `standby`."""
         return self.status.findall(f"nodes/node[@{state}='true']")
 
     def guests(self, host: str) -> set[str]:
-        """The guest nodes, such as a bundle's replicas, that run on this node."""
-        there = set()
-        for one in self.status.iterfind("resources//resource"):
-            if host in [node.get("name") for node in one.iterfind("node")]:
-                there.add(one.get("id"))
+        """Return the guest nodes, such as a bundle's replicas, that run on this node."""
+        resource_ids = set()
+        for resource in self.status.iterfind("resources//resource"):
+            if host in [node.get("name") for node in resource.iterfind("node")]:
+                resource_ids.add(resource.get("id"))
         nodes = self.status.iterfind("nodes/node[@id_as_resource]")
-        return {one.get("name", "") for one in nodes if one.get("id_as_resource") in there}
+        return {
+            node.get("name", "") for node in nodes if node.get("id_as_resource") in resource_ids
+        }
 
     @cached_property
     def devices(self) -> set[str]:
         """The names of the fence devices."""
-        found = self.status.iterfind("resources//resource")
+        resources = self.status.iterfind("resources//resource")
         return {
-            name_of(one) for one in found if one.get("resource_agent", "").startswith("stonith")
+            name_of(resource)
+            for resource in resources
+            if resource.get("resource_agent", "").startswith("stonith")
         }
 
     @cached_property
     def running(self) -> list[Instance]:
         """What runs afterwards. The status still lists what ran on a node that nobody fenced."""
         lost = {node.get("name") for node in self.nodes("unclean")}
-        found = []
-        for one in self.status.iterfind("resources//resource[@active='true']"):
-            for node in one.iterfind("node"):
-                if node.get("name") not in lost and one.get("failed") != "true":
-                    promoted = one.get("role") in ("Promoted", "Master")
-                    found.append(Instance(name_of(one), node.get("name", ""), promoted))
-        return sorted(found)
+        instances = []
+        for resource in self.status.iterfind("resources//resource[@active='true']"):
+            for node in resource.iterfind("node"):
+                if node.get("name") not in lost and resource.get("failed") != "true":
+                    promoted = resource.get("role") in ("Promoted", "Master")
+                    instances.append(Instance(name_of(resource), node.get("name", ""), promoted))
+        return sorted(instances)
 
     @property
     def transition(self) -> scheduler.Transition:
@@ -103,20 +110,21 @@ class Outcome:
     @property
     def stopped(self) -> set[tuple[str, str]]:
         """(resource, node) for each stop on the way."""
-        found = set()
+        stops = set()
         for stop in self.graph.iterfind("synapse/action_set/rsc_op[@operation='stop']"):
             for primitive in stop.iterfind("primitive"):
-                found.add((primitive.get("id", "").partition(":")[0], stop.get("on_node", "")))
-        return found
+                stops.add((primitive.get("id", "").partition(":")[0], stop.get("on_node", "")))
+        return stops
 
     @property
     def fenced(self) -> set[str]:
-        fences = self.graph.iterfind("synapse/action_set/*[@operation]")
-        return {one.get("on_node", "") for one in fences if _is_fence(one)}
+        """The names of the nodes that the transition fences."""
+        actions = self.graph.iterfind("synapse/action_set/*[@operation]")
+        return {action.get("on_node", "") for action in actions if _is_fence(action)}
 
 
 def name_of(resource: Element) -> str:
-    """The name that all instances of a clone share, or the same parts of a bundle's replicas."""
+    """Return the name that a clone's instances share, or the same parts of a bundle's replicas."""
     name = resource.get("id", "").partition(":")[0]
     for bundle in resource.iterancestors("bundle"):
         if name.startswith(f"{bundle.get('id')}-"):
@@ -126,35 +134,41 @@ def name_of(resource: Element) -> str:
 
 
 def _is_fence(action: Element) -> bool:
-    """A guest node is fenced by stopping its machine, which the graph has as a pseudo event."""
+    """Tell whether an action of a graph fences a node. For a guest node, it is a pseudo event."""
     is_unfencing = action.find("attributes[@CRM_meta_stonith_action='on']") is not None
     return action.get("operation", "").startswith("stonith") and not is_unfencing
 
 
-def scores(shell: Shell, cib: Element, options: str, change: str) -> dict[str, dict[str, str]]:
-    """Resource -> node -> its last score in the transition of `simulate`. Raises as that does."""
-    found: dict[str, dict[str, str]] = {}
+def simulate_scores(
+    shell: Shell, cib: Element, options: str, change: str
+) -> dict[str, dict[str, str]]:
+    """Return resource -> node -> its last score in a transition. Raises as `simulate` does."""
+    scores: dict[str, dict[str, str]] = {}
     result = _run(shell, cib, f"{options} --show-scores", change)
     for name, kind, node, score in SCORE.findall(result.stderr):
         row = name if kind == "allocation" else f"the promotion of {name}"
-        found.setdefault(row, {})[node] = score
-    return found
+        scores.setdefault(row, {})[node] = score
+    return scores
 
 
 def _run(shell: Shell, cib: Element, options: str, change: str) -> Result:
     script = SCRIPT.format(
         change=change or "true", limit=LIMIT, simulate=f"{SIMULATE} {options}", border=BORDER
     )
-    done = shell.run("sh -c %s", script, input=etree.tostring(cib), timeout=2 * LIMIT)
-    if done.status in (126, 127):  # the shell cannot run or find a command
+    result = shell.run("sh -c %s", script, input=etree.tostring(cib), timeout=2 * LIMIT)
+    if result.status in (126, 127):  # the shell cannot run or find a command
         raise LabError(f"crm_simulate does not run on {shell.name}", fix="halab status")
-    if "invalid transition" in done.stderr:  # some of its actions wait for each other
+    if "invalid transition" in result.stderr:  # some of its actions wait for each other
         plan = scheduler.compute_graph(shell, cib, *shlex.split(options))
-        names = sorted({name_of(one) for one in plan.iterfind("synapse/action_set//primitive")})
+        names = sorted(
+            {name_of(primitive) for primitive in plan.iterfind("synapse/action_set//primitive")}
+        )
         raise Refused(f"pacemaker cannot finish its own plan for {', '.join(names)}")
-    if not done.ok:
-        raise Refused(REFUSALS.get(done.status, f"pacemaker ends with exit status {done.status}"))
-    return done
+    if not result.ok:
+        raise Refused(
+            REFUSALS.get(result.status, f"pacemaker ends with exit status {result.status}")
+        )
+    return result
 
 
 def simulate(shell: Shell, cib: Element, options: str = "", change: str = "") -> Outcome:
@@ -162,8 +176,8 @@ def simulate(shell: Shell, cib: Element, options: str = "", change: str = "") ->
 
     Both are shell text. Raises Refused, LabError.
     """
-    done = _run(shell, cib, options, change)
-    status, graph, after = (text.strip() for text in done.stdout.split(BORDER))
+    result = _run(shell, cib, options, change)
+    status, graph, after = (text.strip() for text in result.stdout.split(BORDER))
     outcome = Outcome(
         pacemaker.parse_result(status),
         pacemaker.parse(graph, "transition_graph"),
@@ -175,7 +189,10 @@ def simulate(shell: Shell, cib: Element, options: str = "", change: str = "") ->
 
 
 def _record_unfencing(outcome: Outcome) -> None:
-    """crm_simulate leaves this out, so each transition would unfence and restart everything."""
+    """Record each unfencing in the CIB, as the controller would.
+
+    crm_simulate leaves this out, so each later transition would unfence and restart everything.
+    """
     for action in outcome.graph.iterfind(".//attributes[@CRM_meta_stonith_action='on']"):
         values = {name: action.get(key, "") for name, key in DIGESTS.items()}
         values["#node-unfenced"] = "1"  # a time; only 0 means "not yet"
@@ -185,16 +202,19 @@ def _record_unfencing(outcome: Outcome) -> None:
 
 
 def _record_agents(outcome: Outcome) -> None:
-    """crm_simulate keeps a replaced agent in the history, so each transition would restart it."""
+    """Record in the history the agent with which each resource has started.
+
+    crm_simulate keeps a replaced agent there, so each later transition would restart the resource.
+    """
     started = {}
     for start in outcome.graph.iterfind("synapse/action_set/rsc_op[@operation='start']"):
         for agent in start.iterfind("primitive"):
             started[start.get("on_node"), agent.get("id")] = agent
     for state in outcome.cib.iterfind("status/node_state"):
         for history in state.iterfind(".//lrm_resource"):
-            now = started.get((state.get("uname"), history.get("id")), history)
+            current = started.get((state.get("uname"), history.get("id")), history)
             for key in ("class", "provider", "type"):
-                if value := now.get(key):
+                if value := current.get(key):
                     history.set(key, value)
 
 
@@ -202,8 +222,8 @@ def _set_attributes(state: Element, values: dict[str, str]) -> None:
     """Set transient attributes of the node with this `node_state`."""
     node, parent = state.get("id", ""), state
     for tag, name in (("transient_attributes", node), ("instance_attributes", f"status-{node}")):
-        found = parent.find(tag)
-        parent = etree.SubElement(parent, tag, id=name) if found is None else found
+        existing = parent.find(tag)
+        parent = etree.SubElement(parent, tag, id=name) if existing is None else existing
     for name, value in values.items():
         for pair in parent.findall(f"nvpair[@name='{name}']"):
             parent.remove(pair)

@@ -1,4 +1,4 @@
-"""What chapter 17 does behind its cells."""
+"""The code behind the cells of chapter 17: its experiments, and their picture."""
 
 import time
 from collections.abc import Iterator
@@ -54,71 +54,73 @@ class Timeline:
 
 
 def missing(lab: Lab) -> dict[str, object]:
-    """The units of the monitoring that do not run, by node."""
+    """Return the units of the monitoring that do not run, by node."""
 
     def list_inactive(node: Node) -> list[str]:
         return [unit for unit in UNITS if read_service_state(node, unit) != "active"]
 
-    found = lab.each(list_inactive)
-    return {f"not running on {name}": units for name, units in found.items() if units}
+    inactive = lab.each(list_inactive)
+    return {f"not running on {name}": units for name, units in inactive.items() if units}
 
 
-def _before_a_power_cut(lab: Lab) -> None:
+def _prepare_power_cut(lab: Lab) -> None:
     serve_on(lab, 1)
-    monitoring.now(lab[1])  # says so if the monitoring does not run
+    monitoring.read_clock(lab[1])  # says so if the monitoring does not run
     lab.each(lambda node: [monitoring.deploy(node, file) for file in ("site-down", "node-lost")])
 
 
 @contextmanager
-def _listening(watch: Watch) -> Iterator[None]:
+def _listen_for_page(watch: Watch) -> Iterator[None]:
+    """Set `watch.measured` to whether the cell's fault has paged anybody."""
     watcher = watch.lab[1]
-    since = monitoring.now(watcher)
+    since = monitoring.read_clock(watcher)
     # An alert that has only just ended may still page, but not for this fault.
     earlier = monitoring.query(watcher, "last_over_time(ALERTS[10s])")
     yield
     Event().wait(seconds(BRIEF + 3 * INTERVAL))
-    pages = [one for one in monitoring.record(watcher) if one.fires and one.at > since]
-    paged = {one.labels["alertname"] for one in pages}
+    pages = [page for page in monitoring.read_pages(watcher) if page.fires and page.at > since]
+    paged = {page.labels["alertname"] for page in pages}
     watch.measured = bool(paged - {labels["alertname"] for labels, _ in earlier})
 
 
-def _paged(watch: Watch) -> dict[str, Fact]:
+def _report_page(watch: Watch) -> dict[str, Fact]:
     why = "An alert for the site fires only if visitors miss the page."
     return {"paged": Fact("Is anybody paged?", watch.measured, why)}
 
 
 @contextmanager
-def _through_the_repair(watch: Watch) -> Iterator[None]:
+def _record_timeline(watch: Watch) -> Iterator[None]:
+    """Follow the alerts until the node is back, and keep a `Timeline` in `watch.measured`."""
     watcher = watch.lab[1]
-    since, begun = monitoring.now(watcher), time.monotonic()
+    since, begun = monitoring.read_clock(watcher), time.monotonic()
     yield
     started = time.monotonic()
     wait_for_all_nodes(watch.lab)
     back = time.monotonic()
     wait_for(lambda: not monitoring.query(watcher, "ALERTS"), DEADLINE, patience=seconds(DEADLINE))
     steps = int((time.monotonic() - begun) / STEP)
-    states = _states(watcher, since, steps)
-    times = [begun + STEP * k for k in range(steps + 1)]
+    states = _read_alert_states(watcher, since, steps)
+    times = [begun + STEP * step for step in range(steps + 1)]
     alerts = {name: list(zip(times, states[name], strict=True)) for name in states}
     watch.measured = Timeline(watch.began, started, back, times[-1], alerts)
 
 
-def _states(watcher: Node, since: float, steps: int) -> dict[str, list[str]]:
-    """An alert's name -> its state at each step, from Prometheus's own series and the record."""
-    asked = {"start": since, "end": since + steps * STEP, "step": STEP}
-    answer = monitoring.get(watcher, "Prometheus", "v1/query_range", query="ALERTS", **asked)
-    pages = [one for one in monitoring.record(watcher) if one.fires and one.at > since]
-    found: dict[str, list[str]] = {}
+def _read_alert_states(watcher: Node, since: float, steps: int) -> dict[str, list[str]]:
+    """Return an alert's name -> its state at each step, from Prometheus and the pager's record."""
+    time_range = {"start": since, "end": since + steps * STEP, "step": STEP}
+    answer = monitoring.get(watcher, "Prometheus", "v1/query_range", query="ALERTS", **time_range)
+    pages = [page for page in monitoring.read_pages(watcher) if page.fires and page.at > since]
+    by_alert: dict[str, list[str]] = {}
     for series in answer["data"]["result"]:
         name = series["metric"]["alertname"]
-        states = found.setdefault(name, [WELL] * (steps + 1))
+        states = by_alert.setdefault(name, [WELL] * (steps + 1))
         for at, _ in series["values"]:
             state, step = series["metric"]["alertstate"], round((at - since) / STEP)
-            if any(one.at <= at and one.labels["alertname"] == name for one in pages):
+            if any(page.at <= at and page.labels["alertname"] == name for page in pages):
                 state = state.replace("firing", "paged")
             # Of several series of one alert, we show the state that comes last in `COLOURS`.
             states[step] = max(states[step], state, key=list(COLOURS).index)
-    return found
+    return by_alert
 
 
 def draw(timeline: Timeline) -> Picture:
@@ -140,7 +142,7 @@ def draw(timeline: Timeline) -> Picture:
 
 
 EXPERIMENTS = {
-    "unnoticed": Look(_before_a_power_cut, during=_listening, facts=_paged, noted=True),
+    "unnoticed": Look(_prepare_power_cut, during=_listen_for_page, facts=_report_page, noted=True),
     "power back": Look(
         over=is_whole,
         patience=60,
@@ -148,8 +150,8 @@ EXPERIMENTS = {
         continues=True,
     ),
     "noticed": Look(
-        _before_a_power_cut,
-        during=_through_the_repair,
+        _prepare_power_cut,
+        during=_record_timeline,
         picture=lambda watch: draw(watch.measured),
         noted=True,
     ),

@@ -1,4 +1,8 @@
-"""The fault of each requirement. A drill gets the node that it concerns, and repairs its fault."""
+"""The fault of each requirement of chapter 17.
+
+A drill gets the node that it concerns, causes its fault, has a `Trial` judge the rules, and repairs
+the fault. A grading stores the result under the name of the drill's function.
+"""
 
 from collections.abc import Callable, Collection
 from contextlib import ExitStack
@@ -26,8 +30,11 @@ MOVE = f"a planned move takes less than {BRIEF} s"
 
 
 def run(drill: Drill, node: Node, files: Collection[str]) -> Miss:
-    """Judge the rules of these files, as another node sees them. An empty Miss means a pass."""
-    watcher = next(one for one in node.lab if one is not node)
+    """Run a drill, and judge the rules of these files as another node sees them.
+
+    The Miss that this returns is empty if the rules were right.
+    """
+    watcher = next(other for other in node.lab if other is not node)
     forget_failures(watcher)
     try:
         drill(Trial(watcher, files), node)
@@ -44,11 +51,11 @@ def run(drill: Drill, node: Node, files: Collection[str]) -> Miss:
 
 
 def block_the_site(trial: Trial, node: Node) -> None:
-    """Pacemaker asks Apache on the node itself, so only a visitor notices."""
+    """Block the site with a firewall. Only a visitor notices, because pacemaker asks locally."""
     with drop_packets(node, "tcp sport 80"):
-        state = trial.settles(site=False)
-        trial.forgives(f"the site is gone for less than {BRIEF} s", state)
-        trial.pages("a firewall began to block the site", state)
+        state = trial.await_sample(site=False)
+        trial.require_no_page_if_brief(f"the site is gone for less than {BRIEF} s", state)
+        trial.require_page("a firewall began to block the site", state)
 
 
 def cut_the_power(trial: Trial, node: Node) -> None:
@@ -58,35 +65,38 @@ def cut_the_power(trial: Trial, node: Node) -> None:
 
     with faults.power_cut(node):
         wait_for(is_fenced, "fencing")
-        trial.pages(f"{node.name} lost its power", trial.settles(dead=[node]))
+        trial.require_page(f"{node.name} lost its power", trial.await_sample(dead=[node]))
 
 
 def end_the_quorum(trial: Trial, node: Node) -> None:
+    """Stop one node, which must not page, and then further nodes until the quorum is gone."""
     with ExitStack() as stack:
         stack.enter_context(faults.stopped(node))
         stopped = [node]
-        trial.is_silent(
+        trial.require_silence(
             f"only {node.name} has left, and the others keep their quorum",
-            trial.settles(stopped=stopped),
+            trial.await_sample(stopped=stopped),
             "this alert must mean that the cluster runs nothing, so ask corosync for its quorum",
         )
         for other in node.lab:
             if other not in (node, trial.watcher) and corosync.quorate(trial.watcher):
                 stack.enter_context(faults.stopped(other))
                 stopped.append(other)
-        trial.pages("the cluster lost its quorum", trial.settles(stopped=stopped, site=False))
+        trial.require_page(
+            "the cluster lost its quorum", trial.await_sample(stopped=stopped, site=False)
+        )
 
 
 def forget_a_ban(trial: Trial, node: Node) -> None:
     with faults.moved(node):
-        state = trial.settles()
-        trial.forgives(MOVE, state)
-        trial.pages(f"somebody banned WebSite from {node.name}", state)
+        state = trial.await_sample()
+        trial.require_no_page_if_brief(MOVE, state)
+        trial.require_page(f"somebody banned WebSite from {node.name}", state)
 
 
 def forget_the_maintenance(trial: Trial, node: Node) -> None:
     with faults.maintenance(node.lab):
-        trial.pages("somebody switched the maintenance mode on", trial.settles())
+        trial.require_page("somebody switched the maintenance mode on", trial.await_sample())
 
 
 def stop_the_devices(trial: Trial, node: Node) -> None:
@@ -94,7 +104,7 @@ def stop_the_devices(trial: Trial, node: Node) -> None:
     with undone_by(node, RELEASE):
         for name in stonith.read_devices(node):
             node.check_output(modify, STOPPED.format(name.partition(":")[0]))
-        trial.pages("somebody stopped the fence device", trial.settles())
+        trial.require_page("somebody stopped the fence device", trial.await_sample())
 
 
 def kill_apache(trial: Trial, node: Node) -> None:
@@ -105,11 +115,14 @@ def kill_apache(trial: Trial, node: Node) -> None:
         # The next monitor would find the same, but nobody should wait for its interval.
         node.check_output("crm_resource --fail --resource WebSite --node %s", node.name)
         wait_for(has_recovered, "resource")
-        trial.pages(f"Apache died on {node.name}, and pacemaker restarted it", trial.settles())
+        trial.require_page(
+            f"Apache died on {node.name}, and pacemaker restarted it", trial.await_sample()
+        )
 
 
-def _silenced(trial: Trial, node: Node, state: Sample) -> None:
-    trial.is_silent(
+def _require_silenceable(trial: Trial, node: Node, state: Sample) -> None:
+    """Raise Miss if an alert fires that a silence for this node would not match."""
+    trial.require_silence(
         f"the standby of {node.name} has the silence `node={node.name}`",
         state,
         "a silence matches labels, so the alert needs the label `node`, which `sum` drops",
@@ -118,24 +131,26 @@ def _silenced(trial: Trial, node: Node, state: Sample) -> None:
 
 
 def park(trial: Trial, node: Node) -> None:
+    """Put the node into standby, which must page unless the node has a silence."""
     with faults.standby(node):
-        state = trial.settles()
-        _silenced(trial, node, state)
-        trial.pages(f"{node.name} went into standby", state, lasting=True)
+        state = trial.await_sample()
+        _require_silenceable(trial, node, state)
+        trial.require_page(f"{node.name} went into standby", state, lasting=True)
 
 
 def work_as_planned(trial: Trial, node: Node) -> None:
+    """Make a short move, and a standby with a silence. Neither may page."""
     with faults.moved(node):
-        state = trial.settles()
+        state = trial.await_sample()
     gap = {name: "0" for name in state.series if name.startswith("probe_success")}
-    trial.forgives(MOVE, Sample(state.at, state.series | gap))
+    trial.require_no_page_if_brief(MOVE, Sample(state.at, state.series | gap))
     with faults.standby(node):
-        _silenced(trial, node, trial.settles())
+        _require_silenceable(trial, node, trial.await_sample())
 
 
 def stop_pacemaker(trial: Trial, node: Node) -> None:
     try:
         node.check_output("systemctl stop pacemaker", timeout=120)
-        trial.pages(f"pacemaker stopped on {node.name}", trial.settles(stopped=[node]))
+        trial.require_page(f"pacemaker stopped on {node.name}", trial.await_sample(stopped=[node]))
     finally:
         node.run("systemctl start pacemaker", timeout=120)

@@ -1,4 +1,4 @@
-"""What Prometheus, Alertmanager and the pager say on a node."""
+"""Query Prometheus, Alertmanager and the pager on a node of chapter 17."""
 
 import json
 import re
@@ -33,7 +33,7 @@ type Rule = dict[str, Any]
 
 
 def get(node: Node, server: str, path: str, **query: object) -> Any:
-    """The JSON of an answer. Raises StudentError."""
+    """Ask the API of "Prometheus" or "Alertmanager", and return its JSON. Raises StudentError."""
     target = f"/api/{path}?{urlencode(query)}"
 
     def fetch() -> str:
@@ -53,18 +53,21 @@ def get(node: Node, server: str, path: str, **query: object) -> Any:
 
 
 def query(node: Node, expression: str, **more: object) -> list[tuple[Labels, str]]:
-    """The labels and the value of each series that an expression returns."""
+    """Return the labels and the value of each series that an expression gives."""
     answer = get(node, "Prometheus", "v1/query", query=expression, **more)
-    return [(one["metric"], one["value"][1]) for one in answer.get("data", {}).get("result", [])]
+    return [
+        (series["metric"], series["value"][1])
+        for series in answer.get("data", {}).get("result", [])
+    ]
 
 
-def now(node: Node) -> float:
-    """The time on this node's clock."""
+def read_clock(node: Node) -> float:
+    """Return the time on this node's clock, as its Prometheus has it."""
     return float(query(node, "vector(time())")[0][1])
 
 
-def written(labels: Labels) -> str:
-    """A series or an alert as PromQL writes it: `up{job="site"}`."""
+def format_series(labels: Labels) -> str:
+    """Write a series or an alert as PromQL does: `up{job="site"}`."""
     names = ("__name__", "alertname")
     pairs = []
     for key in sorted(labels.keys() - names):
@@ -76,20 +79,20 @@ def written(labels: Labels) -> str:
 def deploy(node: Node, file: str) -> str:
     """Deploy a draft, unless the installed file is newer. Returns what promtool has refused."""
     draft, path = f"/root/{file}.yml", f"{RULES}/{file}.yml"
-    done = node.run("test ! %s -nt %s || /usr/local/bin/deploy-rules %s 2>&1", draft, path, draft)
-    if not done.ok and "FAILED:" not in done.stdout:
+    result = node.run("test ! %s -nt %s || /usr/local/bin/deploy-rules %s 2>&1", draft, path, draft)
+    if not result.ok and "FAILED:" not in result.stdout:
         expected = f"`deploy-rules` installs {draft} on {node.name}"
-        raise StudentError(expected, done.stdout.strip(), "run the cell that writes that script")
-    return "" if done.ok else done.stdout.partition("FAILED:")[2].strip()
+        raise StudentError(expected, result.stdout.strip(), "run the cell that writes that script")
+    return "" if result.ok else result.stdout.partition("FAILED:")[2].strip()
 
 
-def rules(node: Node) -> list[Rule]:
-    """The rules that Prometheus has loaded. `file` is the name without its suffix."""
-    found = []
+def read_rules(node: Node) -> list[Rule]:
+    """Return the loaded rules, each with its group's `interval` and the stem of its `file`."""
+    rules = []
     for group in get(node, "Prometheus", "v1/rules")["data"]["groups"]:
         shared = {"file": PurePosixPath(group["file"]).stem, "interval": group["interval"]}
-        found += [rule | shared for rule in group["rules"]]
-    return found
+        rules += [rule | shared for rule in group["rules"]]
+    return rules
 
 
 @dataclass(frozen=True)
@@ -101,26 +104,26 @@ class Page:
     labels: Labels
 
 
-def pages(record: str) -> list[Page]:
+def parse_pages(record: str) -> list[Page]:
     """Parse the pager's record. The indented lines have the annotations."""
-    found = []
+    pages = []
     for at, status, labels in re.findall(r"(?m)^(\d\S+) (firing|resolved) (\{.*\})$", record):
         time = datetime.fromisoformat(at).timestamp()
-        found.append(Page(time, status == "firing", json.loads(labels)))
-    return found
+        pages.append(Page(time, status == "firing", json.loads(labels)))
+    return pages
 
 
-def record(node: Node) -> list[Page]:
-    """The latest pages that have arrived on a node."""
-    return pages(node.run("tail --lines 2000 %s", RECORD).stdout)
+def read_pages(node: Node) -> list[Page]:
+    """Return the latest pages that have arrived on a node."""
+    return parse_pages(node.run("tail --lines 2000 %s", RECORD).stdout)
 
 
-def passed_on(node: Node) -> list[Labels]:
-    """The alerts that Alertmanager routes to the pager now."""
-    asked = {"silenced": "false", "inhibited": "false", "receiver": "pager"}
-    return [one["labels"] for one in get(node, "Alertmanager", "v2/alerts", **asked)]
+def list_routed_alerts(node: Node) -> list[Labels]:
+    """Return the alerts that Alertmanager routes to the pager now."""
+    filters = {"silenced": "false", "inhibited": "false", "receiver": "pager"}
+    return [alert["labels"] for alert in get(node, "Alertmanager", "v2/alerts", **filters)]
 
 
 def is_same(alert: Labels, page: Labels) -> bool:
-    """On its way to the pager, an alert may gain and lose labels."""
+    """Tell whether a page belongs to an alert, which may gain and lose labels on its way."""
     return all(page.get(key, value) == value for key, value in alert.items())

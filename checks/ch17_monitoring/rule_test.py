@@ -27,7 +27,7 @@ BRIEF = 6
 #: The seconds of a rule test at which a lasting fault begins and ends, and its last second.
 FAULT, REPAIR, END = 60, 90, 110
 #: The label that keeps two rules of the same name apart.
-OWN = "halab_rule"
+RULE_LABEL = "halab_rule"
 FIRING = 'ALERTS{alertstate="firing"}'
 
 
@@ -76,56 +76,66 @@ class RuleTest:
 
 
 def run(node: Node, rules: list[Rule], healthy: State, faulty: State) -> RuleTest:
-    """Raises StudentError if a rule cannot be evaluated on these series."""
+    """Run a rule test in which the series change from `healthy` to `faulty`, and back.
+
+    Raises StudentError if a rule cannot be evaluated on these series.
+    """
     tests = []
     # An evaluation may come with a scrape, or between two. A brief fault must bear both.
     for length, phase in ((REPAIR - FAULT, 0), (BRIEF, 0), (BRIEF, 1)):
-        asked = []
+        queries = []
         for name, question in QUESTIONS.items():
             if question.fault_length == length:  # we expect nothing, so promtool prints the result
-                asked.append({"expr": f"{question.query} # {name}", "eval_time": f"{question.at}s"})
+                queries.append(
+                    {"expr": f"{question.query} # {name}", "eval_time": f"{question.at}s"}
+                )
         series = []
-        for one in healthy | faulty:
-            scraped = values(healthy.get(one), faulty.get(one), length, phase)
-            series.append({"series": one, "values": scraped})
-        tests.append({"interval": "1s", "input_series": series, "promql_expr_test": asked})
+        for selector in healthy | faulty:
+            scraped = format_values(healthy.get(selector), faulty.get(selector), length, phase)
+            series.append({"series": selector, "values": scraped})
+        tests.append({"interval": "1s", "input_series": series, "promql_expr_test": queries})
     test = {"rule_files": ["xaa"], "evaluation_interval": f"{INTERVAL}s", "tests": tests}
     # The group's name must stay: a regrading finds promtool's recorded answer by its input.
-    formatted = [_in_a_file(rule, number) for number, rule in enumerate(rules)]
+    formatted = [_format_rule(rule, number) for number, rule in enumerate(rules)]
     group = {"name": "replay", "rules": formatted}
-    files = [json.dumps(one, ensure_ascii=False) for one in ({"groups": [group]}, test)]
-    done = node.run(PROMTOOL, input="\n".join(files).encode(), timeout=120)
-    if " err: " in done.stdout or not (done.ok or "got: " in done.stdout):
+    files = [json.dumps(document, ensure_ascii=False) for document in ({"groups": [group]}, test)]
+    result = node.run(PROMTOOL, input="\n".join(files).encode(), timeout=120)
+    if " err: " in result.stdout or not (result.ok or "got: " in result.stdout):
         expected = "promtool can evaluate the rules during the fault"
-        raise StudentError(expected, done.stdout.strip()[:500], "promtool test rules")
-    return parse(done.stdout)
+        raise StudentError(expected, result.stdout.strip()[:500], "promtool test rules")
+    return parse(result.stdout)
 
 
-def values(healthy: str | None, faulty: str | None, length: int, phase: int) -> str:
-    """One series in promtool's notation, with a place for each second. None: it is gone."""
+def format_values(healthy: str | None, faulty: str | None, length: int, phase: int) -> str:
+    """Write one series in promtool's notation, with a place for each second.
+
+    A value of None means that the series is gone. The fault lasts for `length` seconds, and the
+    scrapes come `phase` seconds after the evaluations.
+    """
     if healthy == faulty and healthy and "Inf" not in healthy and healthy != "NaN":
         return f"{healthy}x{END}"
-    found = ["_"] * phase
+    places = ["_"] * phase
     for second in range(0, END, INTERVAL):
         is_faulty = FAULT <= second < FAULT + length
         value = faulty if is_faulty else healthy
-        found += [value or "stale", "_"]  # "_" is the second between two scrapes
-    return " ".join(found)
+        places += [value or "stale", "_"]  # "_" is the second between two scrapes
+    return " ".join(places)
 
 
 def parse(output: str) -> RuleTest:
-    """Read what promtool got for each question."""
-    found: dict[str, list[Labels]] = {name: [] for name in QUESTIONS}
+    """Return the alerts that promtool's output has for each question."""
+    alerts: dict[str, list[Labels]] = {name: [] for name in QUESTIONS}
     for name, got in re.findall(r'# (\w+)", time: .*\n.*exp: .*\n *got: (.*)', output):
         for series in re.finditer(rf"\{{(?:{LABEL}(?:, )?)+\}}", got):
             labels = {key: json.loads(value) for key, value in re.findall(LABEL, series[0])}
-            for key in ("__name__", "alertstate", OWN):
+            for key in ("__name__", "alertstate", RULE_LABEL):
                 labels.pop(key, None)
-            found[name].append(labels)
-    return RuleTest(**found)
+            alerts[name].append(labels)
+    return RuleTest(**alerts)
 
 
-def _in_a_file(rule: Rule, number: int) -> dict[str, object]:
+def _format_rule(rule: Rule, number: int) -> dict[str, object]:
+    """Turn a rule from Prometheus's API into its form in a rule file."""
     if rule["type"] == "recording":
         return {"record": rule["name"], "expr": rule["query"], "labels": rule.get("labels", {})}
     return {
@@ -133,5 +143,5 @@ def _in_a_file(rule: Rule, number: int) -> dict[str, object]:
         "expr": rule["query"],
         "for": f"{rule['duration'] * 1000:.0f}ms",
         "keep_firing_for": f"{rule.get('keepFiringFor', 0) * 1000:.0f}ms",
-        "labels": rule["labels"] | {OWN: str(number)},
+        "labels": rule["labels"] | {RULE_LABEL: str(number)},
     }

@@ -17,7 +17,7 @@ from halab.lab.node import Node
 
 from ..common.crash_test import wait_for
 from . import monitoring, rule_test
-from .monitoring import RECORD, Labels, Rule, query, written
+from .monitoring import RECORD, Labels, Rule, format_series, query
 from .rule_test import BRIEF, DEADLINE, RuleTest, State
 
 #: Seconds that a busy machine may need for a scrape, or for a page that a rule test promises.
@@ -57,19 +57,24 @@ class Sample:
 
 
 class Trial:
-    """`watcher` is a node that the fault spares. Each method raises Miss."""
+    """Judges the rules of some files on `watcher`, a node that the fault spares.
+
+    Each public method raises Miss if the rules or the monitoring do something wrong.
+    """
 
     def __init__(self, watcher: Node, files: Collection[str]) -> None:
         self.watcher = watcher
-        loaded = monitoring.rules(watcher)
-        self.alerts = [one for one in loaded if one["type"] == "alerting" and one["file"] in files]
-        self.recordings = [one for one in loaded if one["type"] == "recording"]
-        self.healthy = self.settles()
+        loaded = monitoring.read_rules(watcher)
+        self.alerts = [
+            rule for rule in loaded if rule["type"] == "alerting" and rule["file"] in files
+        ]
+        self.recordings = [rule for rule in loaded if rule["type"] == "recording"]
+        self.healthy = self.await_sample()
 
-    def settles(
+    def await_sample(
         self, *, dead: Collection[Node] = (), stopped: Collection[Node] = (), site: bool = True
     ) -> Sample:
-        """Wait until the cluster is idle, and every target has been scraped since.
+        """Wait until the cluster is idle and every target has been scraped, and return the series.
 
         A scrape can fail only because the machine is busy. So all must succeed, except on the nodes
         that are `dead`, in the collectors of those that are `stopped`, and for a missing `site`.
@@ -77,8 +82,8 @@ class Trial:
         watcher, lab = self.watcher, self.watcher.lab
         wait_for(lambda: pacemaker.idle(watcher), "election", every=0.2)
         lab.each(lambda node: node.run(FORGET), tuple(node for node in lab if node not in dead))
-        since = monitoring.now(watcher)
-        found: list[Sample] = []
+        since = monitoring.read_clock(watcher)
+        samples: list[Sample] = []
         wrong: list[str] = []
 
         def is_on(nodes: Collection[Node], labels: Labels) -> bool:
@@ -88,141 +93,161 @@ class Trial:
         def is_complete() -> bool:
             if query(watcher, f"timestamp(up) < {since}"):
                 return False
-            at = monitoring.now(watcher)
+            at = monitoring.read_clock(watcher)
             series = query(watcher, SCRAPED, time=at)
             wrong.clear()
             for labels, value in series:
                 name = labels["__name__"]
                 excused = is_on(dead if name == "up" else stopped, labels)
                 if name == "probe_success" and (value == "1") != site:
-                    wrong.append(f"{written(labels)} is {value}")
+                    wrong.append(f"{format_series(labels)} is {value}")
                 elif name in SCRAPES and value == "0" and not excused:
-                    wrong.append(f"{written(labels)} is 0")
-            found.append(Sample(at, {written(labels): value for labels, value in series}))
+                    wrong.append(f"{format_series(labels)} is 0")
+            samples.append(Sample(at, {format_series(labels): value for labels, value in series}))
             return not wrong
 
         if wait_for(is_complete, PATIENCE, patience=seconds(PATIENCE), every=0.3):
-            return found[-1]
-        if not found or any(not is_on(dead, labels) for labels, _ in query(watcher, SLOW)):
+            return samples[-1]
+        if not samples or any(not is_on(dead, labels) for labels, _ in query(watcher, SLOW)):
             fix = "check again when this machine has less to do"
             raise LabError("the monitoring answers too slowly", fix=fix)
         sentence = "The monitoring reports a fault that the check has not caused."
         raise Miss(sentence, "repair what these series show, or remove their target", wrong[:3])
 
-    def pages(self, fault: str, state: Sample, *, lasting: bool = False) -> None:
-        """The rules page for this fault in time, and end the page after its repair.
+    def require_page(self, fault: str, state: Sample, *, lasting: bool = False) -> None:
+        """Require that the rules page for this fault in time, and end the page after its repair.
 
         `lasting`: the alert must also fire for as long as the fault lasts.
         """
         progress_events.report_step(f"{fault}; waiting for the page")
-        seen = self._test_rules(state)
-        if not seen.in_time:
-            raise self._unpaged(fault, state, seen)
-        if lasting and not seen.lasting:
-            sentence = f"Your alert {_name(seen.in_time)} ends, although the fault goes on."
+        result = self._test_rules(state)
+        if not result.in_time:
+            raise self._explain_no_page(fault, state, result)
+        if lasting and not result.lasting:
+            sentence = (
+                f"Your alert {_get_first_name(result.in_time)} ends, although the fault goes on."
+            )
             raise Miss(sentence, "test the present state, or a silence would outlast the alert")
-        names = {alert["alertname"] for alert in seen.in_time}
-        wait = min(_wait(rule) for rule in self.alerts if rule["name"] in names)
+        names = {alert["alertname"] for alert in result.in_time}
+        wait = min(_compute_longest_wait(rule) for rule in self.alerts if rule["name"] in names)
         if wait > DEADLINE:
-            sentence = f"Your alert {_name(seen.in_time)} can take {wait:g} s to fire."
+            sentence = f"Your alert {_get_first_name(result.in_time)} can take {wait:g} s to fire."
             raise Miss(sentence, "shorten the `interval` of its group, or leave that out")
-        if seen.after:
-            sentence = f"Your alert {_name(seen.after)} pages, still {DEADLINE} s after the repair."
+        if result.after:
+            sentence = f"Your alert {_get_first_name(result.after)} pages, still {DEADLINE} s after the repair."
             hint = "test the present state; a long range or `keep_firing_for` outlasts the fault"
-            raise Miss(sentence, hint, _lines(seen.after))
+            raise Miss(sentence, hint, _format_alerts(result.after))
         patience = seconds(PATIENCE)
-        if not wait_for(lambda: self._has_arrived(seen.in_time), PATIENCE, patience=patience):
+        if not wait_for(lambda: self._has_arrived(result.in_time), PATIENCE, patience=patience):
             raise Miss(
-                f"Your alert {_name(seen.in_time)} fires after {fault}, but no page has arrived.",
+                f"Your alert {_get_first_name(result.in_time)} fires after {fault}, but no page has arrived.",
                 "`amtool silence` lists silences; the route must end at the receiver `pager`, "
                 f"whose unit writes {RECORD}",
-                _lines(seen.in_time),
+                _format_alerts(result.in_time),
             )
 
-    def is_silent(self, situation: str, state: Sample, hint: str, **silence: str) -> None:
-        """However long this state lasts, only alerts with the labels of the silence fire."""
-        seen = self._test_rules(state)
+    def require_silence(self, situation: str, state: Sample, hint: str, **silence: str) -> None:
+        """Require that only alerts with the labels of the silence fire, however long this lasts."""
+        result = self._test_rules(state)
         loud = []
-        for alert in seen.fired + seen.lasting:
+        for alert in result.fired + result.lasting:
             is_silenced = bool(silence) and silence.items() <= alert.items()
             if not is_silenced:
                 loud.append(alert)
         if loud:
-            raise Miss(f"Your alert {_name(loud)} pages, although {situation}.", hint, _lines(loud))
+            raise Miss(
+                f"Your alert {_get_first_name(loud)} pages, although {situation}.",
+                hint,
+                _format_alerts(loud),
+            )
 
-    def forgives(self, situation: str, state: Sample) -> None:
-        """No alert fires if this state is only brief, however the scrapes fall."""
+    def require_no_page_if_brief(self, situation: str, state: Sample) -> None:
+        """Require that no alert fires if this state is only brief, however the scrapes fall."""
         if loud := self._test_rules(state).brief:
-            sentence = f"Your alert {_name(loud)} can page, although {situation}."
-            raise Miss(sentence, f"with `for`, let it wait for at least {BRIEF} s", _lines(loud))
+            sentence = f"Your alert {_get_first_name(loud)} can page, although {situation}."
+            raise Miss(
+                sentence, f"with `for`, let it wait for at least {BRIEF} s", _format_alerts(loud)
+            )
 
     def _test_rules(self, state: Sample) -> RuleTest:
         rules = self.recordings + self.alerts
-        seen = rule_test.run(self.watcher, rules, self.healthy.series, state.series)
-        if seen.before:
+        result = rule_test.run(self.watcher, rules, self.healthy.series, state.series)
+        if result.before:
             raise Miss(
-                f"Your alert {_name(seen.before)} is active even before the check has broken "
+                f"Your alert {_get_first_name(result.before)} is active even before the check has broken "
                 "anything.",
                 "a rule fires for each series that its `expr` returns, whatever its value; also "
                 "read the alert's labels, in case your cluster really has this fault",
-                _lines(seen.before),
+                _format_alerts(result.before),
             )
-        return seen
+        return result
 
     def _has_arrived(self, alerts: list[Labels]) -> bool:
+        """Tell whether the pager has got a page for one of these alerts."""
         for alert in alerts:
-            own = [
-                p for p in monitoring.record(self.watcher) if monitoring.is_same(alert, p.labels)
+            pages = [
+                page
+                for page in monitoring.read_pages(self.watcher)
+                if monitoring.is_same(alert, page.labels)
             ]
-            if any(page.fires and page.at >= self.healthy.at for page in own):
+            if any(page.fires and page.at >= self.healthy.at for page in pages):
                 return True
             # Alertmanager sends nothing again that still fires since an earlier fault.
-            if own and own[-1].fires and own[-1].labels in monitoring.passed_on(self.watcher):
+            if (
+                pages
+                and pages[-1].fires
+                and pages[-1].labels in monitoring.list_routed_alerts(self.watcher)
+            ):
                 return True
         return False
 
-    def _unpaged(self, fault: str, state: Sample, seen: RuleTest) -> Miss:
+    def _explain_no_page(self, fault: str, state: Sample, result: RuleTest) -> Miss:
         sentence = f"Nobody was paged within {DEADLINE} s after {fault}"
-        if seen.lasting:
-            late = f"{sentence}, because {_name(seen.lasting)} waits too long."
+        if result.lasting:
+            late = f"{sentence}, because {_get_first_name(result.lasting)} waits too long."
             return Miss(
-                late, "shorten its `for`, and leave time for a scrape", _lines(seen.lasting)
+                late,
+                "shorten its `for`, and leave time for a scrape",
+                _format_alerts(result.lasting),
             )
-        if seen.passing:
-            sentence += f", because the condition of {_name(seen.passing)} held only for a moment"
+        if result.passing:
+            sentence += f", because the condition of {_get_first_name(result.passing)} held only for a moment"
         lines = []
-        for one in selectors(" or ".join(rule["query"] for rule in self.alerts)):
-            before, during = (self._returned(one, when.at) for when in (self.healthy, state))
-            lines.append(f"{one} returned {before} before the fault, and {during} during it")
+        for selector in list_selectors(" or ".join(rule["query"] for rule in self.alerts)):
+            before, during = (
+                self._describe_result(selector, when.at) for when in (self.healthy, state)
+            )
+            lines.append(f"{selector} returned {before} before the fault, and {during} during it")
         hint = "test a series that still differs when the cluster has settled with the fault"
         return Miss(f"{sentence}.", hint, lines)
 
-    def _returned(self, selector: str, at: float) -> str:
-        found = [value for _, value in query(self.watcher, selector, time=at)]
-        if not found:
+    def _describe_result(self, selector: str, at: float) -> str:
+        values = [value for _, value in query(self.watcher, selector, time=at)]
+        if not values:
             return "nothing"
-        examples = sorted(set(found))[:4]
-        return f"{len(found)} series with {' or '.join(examples)}"
+        examples = sorted(set(values))[:4]
+        return f"{len(values)} series with {' or '.join(examples)}"
 
 
-def selectors(expression: str) -> list[str]:
-    """The selectors of an expression as Prometheus prints it: `up{job="site"}` of `… == 0`."""
-    found = []
-    for one in SELECTOR.finditer(GROUPING.sub("", expression)):
-        selector, metric = one[0], one[1]
-        if metric and metric not in KEYWORDS and selector not in found:
-            found.append(selector)
-    return found
+def list_selectors(expression: str) -> list[str]:
+    """Return the selectors of an expression, such as `up{job="site"}` of `up{job="site"} == 0`."""
+    selectors = []
+    for match in SELECTOR.finditer(GROUPING.sub("", expression)):
+        selector, metric = match[0], match[1]
+        if metric and metric not in KEYWORDS and selector not in selectors:
+            selectors.append(selector)
+    return selectors
 
 
-def _wait(rule: Rule) -> float:
-    """The longest time until a rule fires: its group is evaluated only every `interval` seconds."""
+def _compute_longest_wait(rule: Rule) -> float:
+    """Return the longest time until a rule fires: its group runs only every `interval` seconds."""
     return float(rule["interval"] * (1 + math.ceil(rule["duration"] / rule["interval"])))
 
 
-def _name(alerts: list[Labels]) -> str:
+def _get_first_name(alerts: list[Labels]) -> str:
     return alerts[0]["alertname"]
 
 
-def _lines(alerts: list[Labels]) -> list[str]:
-    return list(dict.fromkeys(map(written, alerts)))[:3]
+def _format_alerts(alerts: list[Labels]) -> list[str]:
+    """Write the first three different alerts as PromQL does."""
+    return list(dict.fromkeys(map(format_series, alerts)))[:3]

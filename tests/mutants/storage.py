@@ -25,7 +25,7 @@ NO_HEAD_START = "crm_resource --resource Pill --delete-parameter pcmk_delay_base
 
 
 def serving(lab):
-    return manifests.import_course_module(CHECKS / "ch15_storage/shop.py").serving(lab)
+    return manifests.import_course_module(CHECKS / "ch15_storage/shop.py").wait_for_server(lab)
 
 
 @contextmanager

@@ -19,7 +19,7 @@ LABELS = st.dictionaries(
 
 
 def test_the_record_has_one_page_for_each_alert():
-    first, second = monitoring.pages((CAPTURED / "pages.txt").read_text())
+    first, second = monitoring.parse_pages((CAPTURED / "pages.txt").read_text())
     assert (first.fires, second.fires, first.labels["alertname"]) == (True, False, "FencingOff")
     assert 0 < second.at - first.at < 60
 
@@ -34,16 +34,16 @@ def test_promtool_says_which_alerts_it_got_for_each_question():
 @settings(max_examples=30, derandomize=True, deadline=None)
 @given(LABELS)
 def test_any_labels_survive_both_formats(labels):
-    written = monitoring.written(labels)
+    written = monitoring.format_series(labels)
     output = f'expr: "ALERTS # before", time: 59s,\n  exp: nil\n  got: {written} 1E+00\n'
     assert rule_test.parse(output).before == [labels]
     line = f"2027-01-07T21:00:00.000+00:00 firing {json.dumps(labels)}"
-    assert monitoring.pages(line)[0].labels == labels
+    assert monitoring.parse_pages(line)[0].labels == labels
 
 
 @pytest.mark.parametrize("phase", [0, 1])
 def test_three_scrapes_see_a_brief_fault(phase):
-    places = rule_test.values("1", None, rule_test.BRIEF, phase).split()
+    places = rule_test.format_values("1", None, rule_test.BRIEF, phase).split()
     gone = [second for second, value in enumerate(places) if value == "stale"]
     assert gone == [rule_test.FAULT + phase + k for k in (0, 2, 4)]
 
@@ -58,7 +58,7 @@ def test_three_scrapes_see_a_brief_fault(phase):
     ],
 )
 def test_the_selectors_of_a_rule(expression, selectors):
-    assert trial.selectors(expression) == selectors
+    assert trial.list_selectors(expression) == selectors
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,7 @@ def test_the_selectors_of_a_rule(expression, selectors):
     ],
 )
 def test_only_a_page_for_this_fault_counts(monkeypatch, record, routed, arrived):
-    monkeypatch.setattr(monitoring, "record", lambda node: record)
-    monkeypatch.setattr(monitoring, "passed_on", lambda node: routed)
+    monkeypatch.setattr(monitoring, "read_pages", lambda node: record)
+    monkeypatch.setattr(monitoring, "list_routed_alerts", lambda node: routed)
     judged = SimpleNamespace(watcher=None, healthy=trial.Sample(10, {}))
     assert trial.Trial._has_arrived(judged, [ALERT]) == arrived

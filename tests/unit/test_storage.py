@@ -57,15 +57,15 @@ def test_damaged_answers_prove_no_equal_copy_and_invent_no_option(events, show):
     ],
 )
 def test_sbd_must_wait_for_a_fencing_but_not_longer_than_systemd(delay, said):
-    problem = sbd.timing_problem(sbd.parse_timeouts(DUMP), delay, 90)
+    problem = sbd.find_timing_problem(sbd.parse_timeouts(DUMP), delay, 90)
     assert said in problem and bool(problem) == bool(said)
 
 
 def test_a_node_may_count_as_off_only_after_its_watchdog_has_fired():
-    assert "watchdog's 10 s" in sbd.timing_problem({"watchdog": 10, "msgwait": 10}, "yes", 90)
-    assert "twice" in sbd.timing_problem({"watchdog": 10, "msgwait": 19}, "yes", 90)
-    assert sbd.timing_problem({"watchdog": 10, "msgwait": 20}, "yes", 90) == ""
-    assert "no header" in sbd.timing_problem(sbd.parse_timeouts(""), "yes", 90)
+    assert "watchdog's 10 s" in sbd.find_timing_problem({"watchdog": 10, "msgwait": 10}, "yes", 90)
+    assert "twice" in sbd.find_timing_problem({"watchdog": 10, "msgwait": 19}, "yes", 90)
+    assert sbd.find_timing_problem({"watchdog": 10, "msgwait": 20}, "yes", 90) == ""
+    assert "no header" in sbd.find_timing_problem(sbd.parse_timeouts(""), "yes", 90)
 
 
 @PROPERTY
@@ -120,7 +120,7 @@ def test_the_picture_counts_the_lost_orders_of_each_client():
     ],
 )
 def test_the_watchdog_that_sbd_holds_decides(identity, early, said):
-    problem = sbd.watchdog_problem(identity, early)
+    problem = sbd.find_watchdog_problem(identity, early)
     assert said in problem and bool(problem) == bool(said)
 
 
@@ -139,7 +139,7 @@ def test_the_watchdog_that_sbd_holds_decides(identity, early, said):
     ],
 )
 def test_one_node_needs_a_head_start_in_the_worst_case(first, second, priority, said):
-    problem = timing.lead_problem(first, second, priority)
+    problem = timing.find_lead_problem(first, second, priority)
     assert said in problem and bool(problem) == bool(said)
 
 
@@ -160,5 +160,5 @@ def test_a_drill_waits_beyond_its_deadline_only_for_a_resync(monkeypatch, state,
     monkeypatch.setattr(shop, "wait_for", lambda poll, *_, **__: bool(poll()))
     monkeypatch.setattr(shop, "is_whole", lambda _: bool(waited))
     monkeypatch.setattr(drbd, "await_resync", waited.append)
-    monkeypatch.setattr(drbd, "mounts", lambda _: [])
+    monkeypatch.setattr(drbd, "list_mounts", lambda _: [])
     assert (shop.bring_back(node) == "") is good

@@ -191,10 +191,12 @@ def test_a_preference_above_the_stickiness(cluster):
 @pytest.mark.parametrize(("mounted", "words"), [(True, "both nodes"), (False, "no handler")])
 def test_handlers_and_mounts_of_drbd(cluster, monkeypatch, mounted, words):
     lab, _ = cluster('<constraints><rsc_location id="drbd-fence-by-handler"/></constraints>')
-    monkeypatch.setattr(storage.drbd, "options", lambda _: {"fencing": "resource-and-stonith"})
-    monkeypatch.setattr(storage.drbd, "mounts", lambda _: mounted)
-    assert "no handler `fence-peer`" in cause(storage.stale(lab, "a stale copy could serve"))
-    assert words in cause(storage.returned(lab, "it is barred"))
+    monkeypatch.setattr(storage.drbd, "read_options", lambda _: {"fencing": "resource-and-stonith"})
+    monkeypatch.setattr(storage.drbd, "list_mounts", lambda _: mounted)
+    assert "no handler `fence-peer`" in cause(
+        storage.explain_stale_copy(lab, "a stale copy could serve")
+    )
+    assert words in cause(storage.explain_no_secondary(lab, "it is barred"))
 
 
 @pytest.mark.parametrize(
@@ -204,7 +206,9 @@ def test_handlers_and_mounts_of_drbd(cluster, monkeypatch, mounted, words):
 def test_only_a_timeout_below_msgwait(cluster, monkeypatch, seconds, disabled, is_known):
     lab, _ = cluster(outputs={"dump": "Timeout (msgwait)  : 20"})
     use_device(monkeypatch, "fence_sbd", power_timeout=seconds, disable_timeout=disabled)
-    assert ("power_timeout" in cause(storage.loss(lab, storage.shop.UNFENCED))) == is_known
+    assert (
+        "power_timeout" in cause(storage.explain_failed_takeover(lab, storage.shop.UNFENCED))
+    ) == is_known
 
 
 def test_the_directives_of_apache(cluster):

@@ -15,11 +15,11 @@ TIMES = {"watchdog": 10, "msgwait": 20}
 @pytest.mark.parametrize(
     ("problem", "words"),
     [
-        (sbd.timing_problem(TIMES | {"msgwait": 5}, "yes", 90), "twice"),
-        (sbd.timing_problem(TIMES, "no", 90), "SBD_DELAY_START"),
-        (sbd.timing_problem(TIMES, "2h", 90), "SBD_DELAY_START"),
-        (sbd.watchdog_problem(sbd.SOFTDOG, ""), "SBD_WATCHDOG_DEV"),
-        (timing.lead_problem((0, 0), (0, 0), 0), "one node must wait"),
+        (sbd.find_timing_problem(TIMES | {"msgwait": 5}, "yes", 90), "twice"),
+        (sbd.find_timing_problem(TIMES, "no", 90), "SBD_DELAY_START"),
+        (sbd.find_timing_problem(TIMES, "2h", 90), "SBD_DELAY_START"),
+        (sbd.find_watchdog_problem(sbd.SOFTDOG, ""), "SBD_WATCHDOG_DEV"),
+        (timing.find_lead_problem((0, 0), (0, 0), 0), "one node must wait"),
     ],
 )
 def test_a_problem_brings_its_own_advice(problem, words):
@@ -46,7 +46,9 @@ def test_a_preference_with_a_pattern_is_named_by_its_id():
 
 
 def test_a_resource_without_options_is_described_in_words(settings, monkeypatch):
-    monkeypatch.setattr(drbd, "options", lambda _: {})
-    assert "with no fencing policy" in storage.stale(Lab(settings), "it failed").sentence
+    monkeypatch.setattr(drbd, "read_options", lambda _: {})
+    assert (
+        "with no fencing policy" in storage.explain_stale_copy(Lab(settings), "it failed").sentence
+    )
     assert drbd.describe_protocol({}) == "no protocol"
     assert drbd.describe_protocol({"protocol": "A"}) == "protocol A"
