@@ -125,7 +125,8 @@ def _repair_devices(lab: Lab) -> bool:
             pacemaker.parse(planted, "configuration"), configuration
         ):
             print(
-                f"Your changes since our fault are saved in {cib_edits.save_backup(first, configuration)}."
+                "Your changes since our fault are saved in "
+                f"{cib_edits.save_backup(first, configuration)}."
             )
         saved_objects = cib_edits.index_objects(pacemaker.parse(saved, "configuration"))
         devices = stonith.read_devices(first)

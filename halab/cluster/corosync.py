@@ -324,8 +324,8 @@ def find_misspelt_options(cmap: dict[str, str]) -> dict[str, str]:
 
 # -- what is in force, and what would be after the next start --------------------------------------
 
-#: Prints what `parse_settings` parses. corosync-quorumtool fails without quorum or without its provider,
-#: which is no error here.
+#: Prints what `parse_settings` parses. corosync-quorumtool fails without quorum or without its
+#: provider, which is no error here.
 SETTINGS_COMMAND = "corosync-cmapctl -m icmap && ss -Hunap && { corosync-quorumtool -s || true; }"
 #: Keys that corosync itself or pcs adds to the options of the file.
 AUTOMATIC_KEYS = re.compile(

@@ -53,7 +53,10 @@ class Event:
     def __str__(self) -> str:
         origin = self.origin or "nobody"
         delegate = self.delegate or "nobody"
-        return f"{self.action} of {self.target}, asked for by {origin}, done by {delegate}: {self.status}"
+        return (
+            f"{self.action} of {self.target}, asked for by {origin}, "
+            f"done by {delegate}: {self.status}"
+        )
 
 
 def parse_history(text: str) -> tuple[Event, ...]:

@@ -200,8 +200,8 @@ def describe_loss(lab: Lab, kept: saved_clusters.Replaced) -> str:
     bookmark = bookmarks.read(lab.settings.paths, kept.number)
     return (
         f"A lab keeps {saved_clusters.MAX_KEPT} clusters of yours, so a yes removes for good "
-        f"{bookmark.whose if bookmark.last_chapter else 'your cluster'} that was kept on {kept.time} "
-        f"(number {kept.number})."
+        f"{bookmark.whose if bookmark.last_chapter else 'your cluster'} that was kept "
+        f"on {kept.time} (number {kept.number})."
     )
 
 

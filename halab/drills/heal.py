@@ -89,7 +89,7 @@ def _load_corosync_files(lab: Lab) -> bool:
 
 
 def _differs_from_its_file(node: Node) -> bool:
-    """Whether corosync would start with other values than it has. Raises as `not_in_force` does.
+    """Whether corosync would start with other values than it has. Raises StudentError.
 
     The trial start takes a second. It is not repeated while files and values stay the same.
     """

@@ -27,7 +27,7 @@ COOKIE, LOWER_HALF = 0x68616C61 << 32, 0xFFFFFFFF
 class Link:
     """An interface of the lab host (ip-link(8))."""
 
-    #: `choose_bridge`, `veth`, …, or empty.
+    #: `bridge`, `veth`, …, or empty.
     kind: str
     #: The bridge that it is plugged into, or empty.
     master: str

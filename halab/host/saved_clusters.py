@@ -32,7 +32,7 @@ from halab.core.records import read_record
 CLUSTER_FILE, ABOUT_FILE = "cluster.json", "about.json"
 #: The value of `Replaced.by` for a cluster that is set aside during incidents.
 INCIDENT = "halab incident"
-#: The `read_maker` of a cluster that an earlier command made. No command may remove it without a copy.
+#: The maker of a cluster that an earlier command made. No command may remove it without a copy.
 EARLIER = "earlier"
 #: How many clusters a lab keeps: of the student's, and of those that halab made.
 MAX_KEPT, MAX_KEPT_OF_HALAB = 10, 3

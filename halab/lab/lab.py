@@ -48,7 +48,10 @@ class Lab:
 
     def __repr__(self) -> str:
         settings = self.settings
-        return f"<lab {settings.name}: {settings.nodes} nodes, engine {settings.engine}, {settings.release}>"
+        return (
+            f"<lab {settings.name}: {settings.nodes} nodes, "
+            f"engine {settings.engine}, {settings.release}>"
+        )
 
     def __iter__(self) -> Iterator[Node]:
         return iter(self.nodes)

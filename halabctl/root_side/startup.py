@@ -143,7 +143,8 @@ def _refuse_full_disk(host: Host) -> None:
     free = shutil.disk_usage(host.settings.state).free >> 20
     if free < MIN_FREE_MIB:
         raise LabError(
-            f"{free} MiB are left on the disk of {host.settings.state}; a lab needs {MIN_FREE_MIB} MiB",
+            f"{free} MiB are left on the disk of {host.settings.state}; "
+            f"a lab needs {MIN_FREE_MIB} MiB",
             fix=NO_ROOM,
         )
 

@@ -98,7 +98,7 @@ def hold(paths: LabPaths, *lock: int) -> None:
         os.close(descriptor)
     if settings.uplink:
         os.dup2(os.open("/proc/self/ns/net", os.O_RDONLY), MACHINE_NETWORK_FD)
-    # `cgroups.enter_namespace` has made the cgroup namespace. `enter_network` makes a network where needed.
+    # We have a cgroup namespace already, and `enter_network` makes a network where needed.
     command = ["unshare"]
     command += [option for option in NAMESPACES if option not in ("--cgroup", "--net")]
     command += ["--propagation", "private", "--fork", "--kill-child", "--mount-proc"]

@@ -14,9 +14,9 @@ from pathlib import Path
 from halabctl.root_side.isolation import cgroups
 cgroups.ROOT, cgroups.V2_CONTROLLERS = Path({tree!r}), ({controller!r},)
 cgroups.is_pure_v2 = lambda: True
-cgroups.folders = lambda lab: [Path({tree!r}) / f"halab-{{lab}}"]
+cgroups.list_folders = lambda lab: [Path({tree!r}) / f"halab-{{lab}}"]
 cgroups.join({lab!r})
-cgroups.own({lab!r})
+cgroups.enter_namespace({lab!r})
 print(next(line for line in open("/proc/self/cgroup") if line.startswith("0::")).strip())
 print((Path({tree!r}) / "halab-{lab}" / "cgroup.subtree_control").read_text().strip())
 """

@@ -19,9 +19,9 @@ WRITE = f"""{PSQL} -c 'create table orders (n int); insert into orders values (0
 systemd-run sh -c "while sleep 0.2; do {PSQL} -c 'insert into orders values (1)'; done" """
 KEEP_AND_RESTORE = """
 from halabctl import chapter_choice; from halabctl.run import snapshots
-from halab.lab.lab import current
+from halab.lab.lab import get_current_lab
 
-lab, way = current(), chapter_choice.list_notebooks_up_to("12-database")
+lab, way = get_current_lab(), chapter_choice.list_notebooks_up_to("12-database")
 rows = "psql -h 192.168.100.201 -U postgres -Atc 'select count(*) from orders'"
 before = int(lab[1].check_output(rows))
 snapshots.take(lab, way, print)

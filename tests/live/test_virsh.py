@@ -54,8 +54,8 @@ def test_both_sockets_open_only_the_labs_libvirt_and_answer_its_queries(new_lab)
 
 #: The kernel's first command after the restart meets the connection from before it.
 BEHIND_THE_KERNEL = """
-from halab.lab.lab import Lab, current
-lab = current()
+from halab.lab.lab import Lab, get_current_lab
+lab = get_current_lab()
 node = lab.node(2)
 node.wait_for_ssh()
 lab.host.check_output("virsh destroy pacemaker02 && virsh start pacemaker02")

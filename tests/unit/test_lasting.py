@@ -50,9 +50,9 @@ def lab(monkeypatch):
     made = Lab()
     monkeypatch.setattr(lasting, "_call_check", made.check)
     monkeypatch.setattr(lasting, "_require_service", lambda lab, cib: None)
-    monkeypatch.setattr(lasting.pacemaker, "digest", lambda node: node.digest)
+    monkeypatch.setattr(lasting.pacemaker, "read_digest", lambda node: node.digest)
     monkeypatch.setattr(lasting.pacemaker, "cib", lambda node: CIB)
-    monkeypatch.setattr(lasting.corosync, "not_in_force", lambda node: node.unsaved)
+    monkeypatch.setattr(lasting.corosync, "find_pending_changes", lambda node: node.unsaved)
     return made
 
 

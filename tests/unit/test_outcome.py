@@ -130,12 +130,12 @@ def lab(monkeypatch):
     monkeypatch.setattr("os.getloadavg", lambda: (made.load, 0, 0))
     monkeypatch.setattr("os.sched_getaffinity", lambda pid: {0, 1})
     monkeypatch.setattr(outcome.settled, "read_views", lambda lab: None if made.at_work else {})
-    monkeypatch.setattr(outcome.pacemaker, "digest", made.digest)
+    monkeypatch.setattr(outcome.pacemaker, "read_digest", made.digest)
     monkeypatch.setattr(outcome, "crash_each", made.crash_each)
     monkeypatch.setattr(outcome.pacemaker, "cib", made.cib)
     monkeypatch.setattr(outcome.pacemaker, "status", made.status_on)
     monkeypatch.setattr(outcome.effective, "options", lambda node, cib: made.options)
-    monkeypatch.setattr(outcome.corosync, "needed", lambda node: made.votes)
+    monkeypatch.setattr(outcome.corosync, "read_quorum_votes", lambda node: made.votes)
     monkeypatch.setattr(outcome.runner, "run", made.run_checks)
     monkeypatch.setattr(
         outcome.lasting_mistakes, "has_setup_mistake", lambda lab, way: made.wrong_setup

@@ -69,7 +69,7 @@ class Keeper:
     # -- record ---------------------------------------------------------------------------------
 
     def watch(self, ended: threading.Event) -> None:
-        """Record the cluster until `ended` is set: a student changes the lab host in any shell."""
+        """Record the cluster regularly until `ended` is set, since students may change it."""
         self.save()
         while not ended.wait(SAVE_INTERVAL):
             self.save()
@@ -267,8 +267,8 @@ class Keeper:
                 f"cluster {cluster.number} of {cluster.time}" for cluster in surplus
             )
             raise UsageError(
-                f"a lab keeps {MAX_KEPT} clusters of yours, so keeping the present one would remove "
-                f"{names}; nothing was changed",
+                f"a lab keeps {MAX_KEPT} clusters of yours, so keeping the present one "
+                f"would remove {names}; nothing was changed",
                 fix="run this command in a terminal, where halab can ask you",
             )
 

@@ -83,7 +83,7 @@ class Message(NamedTuple):
     @classmethod
     def parse(cls, data: bytes) -> Message:
         """Parse the bytes that follow a message's length. Raises struct.error."""
-        return cls._make_or_resume([*struct.unpack(">IIiiIi", data[:24]), data[24:]])
+        return cls._make([*struct.unpack(">IIiiIi", data[:24]), data[24:]])
 
     @property
     def is_call(self) -> bool:

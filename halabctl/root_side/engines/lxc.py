@@ -293,7 +293,8 @@ class Lxc(ContainerDomains, Engine):
                 self.host.run(f"kill -KILL {first_process} %s", self.hypervisor.pid(node.name))
                 self.hypervisor.destroy(node.name)
         raise LabError(
-            f"libvirtd does not see the container of {node.name}, after {MAX_STARTS} starts\n{symptoms}",
+            f"libvirtd does not see the container of {node.name}, "
+            f"after {MAX_STARTS} starts\n{symptoms}",
             fix=RESTART,
         )
 
@@ -349,7 +350,7 @@ class Lxc(ContainerDomains, Engine):
         return f"{cgroups.ROOT}{match[1]}"
 
     def _is_monitored(self, node: Identity) -> bool:
-        """True when the monitor's first message came: only then libvirtd knows the namespaces."""
+        """Tell whether libvirtd has got the monitor's first message, and so the namespaces."""
         domain = self.hypervisor.domain(node.name)
         try:
             descriptors = libvirt_lxc.lxcOpenNamespace(domain, 0)

@@ -30,7 +30,7 @@ def build_once(
     is_built: Callable[[], bool],
     build: Callable[[Path, int], None],
 ) -> None:
-    """Wait for other builds, then call `build` with a folder, unless the image is `is_built` by now.
+    """Wait for other builds, then call `build` with a work folder, unless `is_built()` by now.
 
     `build` also gets the descriptor of the lock. The folder is removed at the end, unless `build`
     renamed it. `line` is called with what we wait for. Raises ImageError when a file cannot be

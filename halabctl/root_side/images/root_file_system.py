@@ -1,9 +1,9 @@
 """The golden root file system: built once by mmdebstrap, kept under the digest of its recipe.
 
 It holds systemd, sshd and everything that the cluster packages depend on. The cluster packages
-themselves (`CLUSTER_PACKAGES`) are installed while building, so that every package they need is downloaded,
-and then removed again. A student's `apt-get install pacemaker corosync` is a real one, and takes
-seconds. All packages stay in `repo/`, which the lab host serves on the bridge.
+themselves are installed while building, so that every package they need is downloaded, and then
+removed again. A student's `apt-get install pacemaker corosync` is a real one, and takes seconds.
+All packages stay in `repo/`, which the lab host serves on the bridge.
 
 Nothing in it depends on a lab's addresses, so that all labs of a release share one image.
 """

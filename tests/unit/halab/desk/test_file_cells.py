@@ -39,7 +39,7 @@ def run(monkeypatch):
     """Run a cell on files of this machine. Returns a new cell's text, and if it may move up."""
     shell = InteractiveShell()
     magics.register(shell)
-    node = SimpleNamespace(name="pacemaker01", placed=True, run=ThisMachine().run)
+    node = SimpleNamespace(name="pacemaker01", has_address=True, run=ThisMachine().run)
     lab = SimpleNamespace(
         node=lambda _: node, settings=SimpleNamespace(names=NAMES, paths=0, node_name="pacemaker")
     )

@@ -62,7 +62,7 @@ def student(settings, monkeypatch):
     monkeypatch.setattr(_directions, "display", one.reads)
     monkeypatch.setattr("builtins.input", one.answers)
     monkeypatch.setattr(Node, "state", "running")
-    monkeypatch.setattr(Node, "placed", True)
+    monkeypatch.setattr(Node, "has_address", True)
     monkeypatch.setattr(prerequisites, "explain_how_to_start", lambda *_: "")
     monkeypatch.setattr(prerequisites, "find_owning_chapter", lambda _: None)
     monkeypatch.setattr(prerequisites, "find_missing", lambda *_: {})
@@ -256,7 +256,7 @@ def test_going_back_on_the_puzzles_cluster_names_no_chapter_that_the_student_ski
 @pytest.mark.parametrize("notebooks", [None, "work"])
 def test_a_run_leaves_a_chapter_as_ours_only_with_our_notebooks(student, chapter, notebooks):
     bookmarks.write(student.paths, Bookmark(built=FOUR))
-    with patch.object(chain.saved_clusters, "maker", return_value="a run"):
+    with patch.object(chain.saved_clusters, "read_maker", return_value="a run"):
         chain.Run._record(SimpleNamespace(lab=student.lab, notebooks=notebooks), chapter)
     assert ClusterAssessment(student.lab, outlines.read(FOUR)).is_solved_by_halab
     assert ClusterAssessment(student.lab, outlines.read(chapter)).is_solved_by_halab == (

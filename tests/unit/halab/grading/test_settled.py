@@ -21,7 +21,7 @@ class FakeNode:
     def __init__(self, number: int, read: Read) -> None:
         self.number, self.name = number, f"pacemaker0{number}"
         self.state = NodeState.RUNNING
-        self.placed = True
+        self.has_address = True
         self.monitor = 0
         self.says = {
             "systemctl": "active\nactive\n",
@@ -119,7 +119,7 @@ def _the_ids_are_not_the_numbers(lab: FakeLab) -> None:
 def _a_node_has_another_address(lab: FakeLab) -> None:
     for node in lab:
         node.says["systemctl"] = "inactive\ninactive\n"
-    lab[1].placed = False
+    lab[1].has_address = False
     _a_node_does_not_answer(lab)
 
 
@@ -175,7 +175,7 @@ def _a_node_does_not_answer(lab: FakeLab) -> None:
 
 def _a_node_boots(lab: FakeLab) -> None:
     _a_node_does_not_answer(lab)
-    lab[1].placed = False
+    lab[1].has_address = False
     lab[1].runs = lambda program: False  # type: ignore[method-assign]
 
 

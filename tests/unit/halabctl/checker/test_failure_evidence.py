@@ -144,7 +144,7 @@ def test_a_diagnosis_gets_no_evidence_even_if_it_is_only_possible(shown, marks):
 
 
 def test_an_incident_gets_no_evidence(shown, monkeypatch):
-    monkeypatch.setattr(gather.incident_record, "current", lambda _: True)
+    monkeypatch.setattr(gather.incident_record, "find_open_attempt", lambda _: True)
     assert shown("root") == ""
 
 
@@ -188,7 +188,7 @@ def test_no_rule_is_named_while_the_student_searches(settings, monkeypatch, inci
     monkeypatch.setattr(traffic, "_read_rules", lambda _: rules)
     monkeypatch.setattr(type(lab.host), "run", lambda *_: SimpleNamespace(stdout=""))
     monkeypatch.setattr(type(lab[1]), "run", lambda *_: SimpleNamespace(stdout=marks))
-    monkeypatch.setattr(gather.incident_record, "current", lambda _: incident)
+    monkeypatch.setattr(gather.incident_record, "find_open_attempt", lambda _: incident)
     found = traffic.explain_filter(lab[1], traffic.FENCING, "No answer")
     assert ("filter" in found.sentence) == bool(found.hint) == named
 

@@ -660,9 +660,11 @@ def test_only_one_run_may_break_the_cluster(write: Write, path: Path, tmp_path: 
 @forked
 @pytest.mark.usefixtures("no_cluster")
 def test_a_check_may_run_a_drill_while_its_notebook_holds_the_lab(write: Write, path: Path) -> None:
-    imports = "from halab.drills.lab_lock import lock_lab\nfrom halab.lab.lab import current\n"
+    imports = (
+        "from halab.drills.lab_lock import lock_lab\nfrom halab.lab.lab import get_current_lab\n"
+    )
     write(
-        imports + "def test_it():\n    with lock_lab(current(), 'a drill'): pass\n",
+        imports + "def test_it():\n    with lock_lab(get_current_lab(), 'a drill'): pass\n",
         "test_06_drills",
     )
     with lab_lock.lock_lab(get_current_lab(), "a notebook's check"):

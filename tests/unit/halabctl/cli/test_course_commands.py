@@ -42,7 +42,7 @@ def test_an_unknown_chapter_exits_2(argv: list[str]) -> None:
 def test_lab_warns_if_other_machines_can_reach_jupyterlab(
     monkeypatch: pytest.MonkeyPatch, address: str, in_container: bool, warned: bool
 ) -> None:
-    monkeypatch.setattr(course_commands.container, "inside", lambda: in_container)
+    monkeypatch.setattr(course_commands.container, "is_inside", lambda: in_container)
     no_lab = SimpleNamespace(returncode=3)
     monkeypatch.setattr(course_commands.subprocess, "run", lambda *argv, **options: no_lab)
     done = halab("lab", "--address", address)

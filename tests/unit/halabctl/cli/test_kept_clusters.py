@@ -89,9 +89,9 @@ def served_engine(inside, settings, tmp_path, monkeypatch):
     engine.during = lambda chapter: None
     fence = SimpleNamespace(remove=lambda: None)
     for where, name, value in [
-        (verbs, "engine_for", lambda host: engine),
+        (verbs, "make_engine", lambda host: engine),
         (verbs, "FenceDaemon", lambda host: fence),
-        (cluster_keeper.Keeper, "_connect", lambda *_: None),
+        (cluster_keeper.Keeper, "_restore_network", lambda *_: None),
         (cluster_keeper.Keeper, "_seen", lambda _: saved_clusters.Cluster(nodes=engine.defined)),
         (Network, "down", lambda _: None),
         (prerequisites, "count_finished_chapters", lambda lab: 0),

@@ -41,14 +41,14 @@ def test_after_su_a_command_finds_the_programs_of_root():
 #: Sets the limit of its own user namespace. A namespace below it holds as much as a lab.
 CROWDED = """
 import pathlib, subprocess, sys
-from halabctl.root_side.inotify import room_for
+from halabctl.root_side.inotify import has_room_for
 pathlib.Path("/proc/sys/user/max_inotify_instances").write_text("41")
-print(room_for(3), room_for(4), room_for(5))  # five would leave only 11
+print(has_room_for(3), has_room_for(4), has_room_for(5))  # five would leave only 11
 hold = "import ctypes; [ctypes.CDLL(None).inotify_init() for _ in range(18)]; input('.')"
 pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
 with subprocess.Popen(["unshare", "-Ur", sys.executable, "-c", hold], **pipes) as lab:
     lab.stdout.read(1)
-    print(room_for(3), room_for(1))
+    print(has_room_for(3), has_room_for(1))
     lab.kill()
 """
 

@@ -150,7 +150,7 @@ def test_the_terminal_says_that_the_lab_has_ended_and_waits_for_ctrl_c(
 def test_the_next_command_takes_the_port_of_the_explanation(tmp_path, monkeypatch, named):
     host = SimpleNamespace(process=None, record=SimpleNamespace(student=os.getuid()))
     monkeypatch.setattr(proxy, "get_current_lab", lambda: SimpleNamespace(host=host))
-    monkeypatch.setattr(proxy.container, "ends_with_us", lambda: False)
+    monkeypatch.setattr(proxy.container, "is_tied_to_this_process", lambda: False)
     with socket.create_server((proxy.LOCALHOST, 0)) as free:
         port = free.getsockname()[1]
     monkeypatch.setattr(proxy, "DEFAULT_PORT", port)
@@ -180,9 +180,9 @@ def test_the_next_command_takes_the_port_of_the_explanation(tmp_path, monkeypatc
 @pytest.mark.parametrize("why", ["another user asks", "the container would end"])
 def test_the_explanation_keeps_its_port(monkeypatch, why):
     page = proxy.closed_page
-    monkeypatch.setattr(proxy.container, "ends_with_us", lambda: "container" in why)
+    monkeypatch.setattr(proxy.container, "is_tied_to_this_process", lambda: "container" in why)
     if "user" in why:
-        monkeypatch.setattr(page, "peer", lambda link: (1, os.getuid() + 1))
+        monkeypatch.setattr(page, "read_peer_credentials", lambda link: (1, os.getuid() + 1))
 
     async def asked():
         offered = asyncio.Event()

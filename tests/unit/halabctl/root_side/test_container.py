@@ -17,7 +17,7 @@ import pathlib
 from halabctl.root_side import container
 container.MARKS = (pathlib.Path("/"),)
 """
-ASK = f"{IN_CONTAINER}\nprint(container.ends_with_us())"
+ASK = f"{IN_CONTAINER}\nprint(container.is_tied_to_this_process())"
 #: Keeps a port as `halab lab` does after the end of its lab.
 OLD_LAB = f"""{IN_CONTAINER}
 import asyncio, sys

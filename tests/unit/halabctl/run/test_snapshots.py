@@ -87,7 +87,7 @@ def reached(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshots.booting, "wait_until_settled", lambda lab: None)
     monkeypatch.setattr(snapshots, "_list_cached", lambda lab: [])
     monkeypatch.setattr(snapshots, "_renew_key", lambda lab, path: b"")
-    monkeypatch.setattr(snapshots.corosync, "key_file", lambda node: "authkey")
+    monkeypatch.setattr(snapshots.corosync, "find_key_path", lambda node: "authkey")
     monkeypatch.setenv("HALAB_TIMEOUT_SCALE", "0.001")
 
 

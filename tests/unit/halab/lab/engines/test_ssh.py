@@ -209,10 +209,10 @@ def test_each_connection_opens_with_the_machines_own_key(
     node: Identity = settings.identities[1]
     made = ExistingMachines(FakeHost(settings.model_copy(update={"state": tmp_path})))
     made.host.settings.paths.keys.mkdir(parents=True)
-    assert made._link(node) is made._link(node)
-    assert made._link(node).key == Path("/k")
-    assert (made._link(node).user, made._link(node).root) == (
+    assert made._get_connection(node) is made._get_connection(node)
+    assert made._get_connection(node).key == Path("/k")
+    assert (made._get_connection(node).user, made._get_connection(node).root) == (
         "admin",
         "/usr/bin/sudo --non-interactive ",
     )
-    assert made._link(settings.identities[0]).root == ""
+    assert made._get_connection(settings.identities[0]).root == ""

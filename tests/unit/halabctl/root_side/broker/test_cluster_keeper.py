@@ -49,7 +49,7 @@ def engine(settings, about):
 @pytest.fixture
 def keeper(engine, monkeypatch):
     """No command of the keeper may reach this machine's network."""
-    monkeypatch.setattr(cluster_keeper.Keeper, "_connect", lambda *_: None)
+    monkeypatch.setattr(cluster_keeper.Keeper, "_restore_network", lambda *_: None)
     monkeypatch.setattr(
         cluster_keeper.Keeper, "_inspect", lambda _: saved_clusters.Cluster(nodes=engine.defined)
     )

@@ -87,7 +87,7 @@ def broker(settings, about, engine, monkeypatch):
     keeper = SimpleNamespace(lock=threading.RLock(), save=lambda: None)
     monkeypatch.setattr(verbs, "make_engine", lambda host: engine)
     monkeypatch.setattr(verbs, "Keeper", lambda engine, fence: keeper)
-    monkeypatch.setattr(verbs.reference, "using", using)
+    monkeypatch.setattr(verbs.snapshot_cache, "use_snapshot", using)
     return verbs.Verbs(Host(settings))
 
 

@@ -27,7 +27,7 @@ pytestmark = needs_mounts
 SUPERVISOR = """
 import subprocess, sys
 from pathlib import Path
-from halab.core.paths import MARK
+from halab.core.paths import LAB_HOST_MARKER
 from halabctl.root_side.isolation import student_namespaces
 lab = Path(sys.argv[1])
 student_namespaces.enter_network()
@@ -38,8 +38,8 @@ subprocess.run("cp -a /etc /run/etc && mount --bind /run/etc /etc", shell=True, 
 Path("/etc/apt").mkdir(exist_ok=True)
 Path("/etc/apt/auth.conf").write_text("machine mirror login me password made-up")
 Path("/etc/my proxy.sh").write_text("export http_proxy=http://me:made-up@proxy:3128")
-student_namespaces.OPEN.mkdir(parents=True)
-MARK.write_text("mine")
+student_namespaces.FILTERED_LIBVIRT_FOLDER.mkdir(parents=True)
+LAB_HOST_MARKER.write_text("mine")
 student_namespaces.prepare(lab)
 print(flush=True)
 sys.stdin.read()
