@@ -198,9 +198,10 @@ def has_cluster(lab: Lab) -> bool:
 def describe_loss(lab: Lab, kept: saved_clusters.Replaced) -> str:
     """Return the sentence that warns the student that a yes removes this kept cluster."""
     bookmark = bookmarks.read(lab.settings.paths, kept.number)
+    cluster = bookmark.whose if bookmark.last_chapter else "your cluster"
     return (
         f"A lab keeps {saved_clusters.MAX_KEPT} clusters of yours, so a yes removes for good "
-        f"{bookmark.whose if bookmark.last_chapter else 'your cluster'} that was kept "
+        f"{cluster} that was kept "
         f"on {kept.time} (number {kept.number})."
     )
 

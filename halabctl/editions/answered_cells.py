@@ -36,8 +36,8 @@ class Answers:
     ours: bool
 
 
-def of(notebook: NotebookNode, chapter: str, variant: Variant) -> Answers:
-    """Look at a copy of a chapter. This gives the nodes in its code their usual names."""
+def find_answers(notebook: NotebookNode, chapter: str, variant: Variant) -> Answers:
+    """Return the work in a copy of a chapter. This resets the node names in the copy's code."""
     code = [cell for cell in notebook.cells if cell.cell_type == "code"]
     untouched_texts = find_untouched_code(notebook, chapter, variant.node_name)
     if variant != Variant():

@@ -44,7 +44,7 @@ RENAME_COMMAND = 'for file in own-chapters/*.ipynb.txt; do mv "$file" "${file%.t
 TEXT_MARK = re.compile(r"^\W*\*\*SOLUTION:?\*\*")
 
 
-def of(manifest: Manifest, released: NotebookNode) -> dict[str, bytes]:
+def collect(manifest: Manifest, released: NotebookNode) -> dict[str, bytes]:
     """Return path in the teacher's folder -> content. Raises UsageError for a solution in one."""
     cell_code = "\n".join(cell.source for cell in released.cells if cell.cell_type == "code")
     waiting = [

@@ -55,7 +55,7 @@ def describe_problem(folder: Path, picture: str) -> str:
     return ""
 
 
-def of(notebook: NotebookNode, chapter: str) -> dict[str, bytes]:
+def collect(notebook: NotebookNode, chapter: str) -> dict[str, bytes]:
     """Return path -> content of the pictures that this copy of a chapter shows."""
     folder, contents = chapters.path(chapter).parent, {}
     for cell in notebook.cells:
@@ -80,7 +80,7 @@ def drop_attachments(cell: NotebookNode) -> None:
 def put_beside(notebook: NotebookNode, copy: Path) -> None:
     """Write the pictures of a student's copy. The chapter also opens without them."""
     with suppress(OSError):
-        for picture, content in of(notebook, copy.stem).items():
+        for picture, content in collect(notebook, copy.stem).items():
             path = copy.parent / picture
             if path.parent.resolve().is_relative_to(copy.parent.resolve()):
                 make_folder(path.parent)

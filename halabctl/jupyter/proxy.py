@@ -72,11 +72,11 @@ def open_jupyterlab(
 ) -> int:
     """Start JupyterLab in the lab host, print its address, and relay to it. Return its exit code.
 
-    `folder` is the student's folder, `edition` "student" or "solved". `sockets_folder` is the lab's
-    folder for sockets (`LabPaths.desk`), which belongs to the lab's owner. Without a `port`, 8888
-    or any free port is used. `print_line` is called with each line for the user. `address` is the one to
-    listen on. `browser`: open the page in a browser, if there is a display. With a `hub`, only that
-    one can connect.
+    `folder` is the student's folder, and `edition` is "student" or "solved". `sockets_folder` is
+    the lab's folder for sockets, which belongs to the lab's owner. Without a `port`, 8888 or any
+    free port is used. `print_line` is called with each line for the user. `address` is the one to
+    listen on. With `browser`, the page opens in a browser if there is a display. With a `hub`, only
+    that one can connect.
 
     Raises UsageError when it cannot listen on `port` or `address`, HostDown when JupyterLab does
     not start, or when it fails behind a hub.

@@ -1,4 +1,4 @@
-"""What this machine has and what it lacks for a lab."""
+"""Find out what this machine has and lacks for a lab, for `halab doctor` and a lab's start."""
 
 import os
 import shutil

@@ -29,7 +29,7 @@ def parse(command: Sequence[str]) -> dict[str, Any]:
 
 
 def _read_parameters(arguments: dict[str, Any]) -> dict[str, object]:
-    """The notebook's parameters. A later source overrides an earlier one, as in papermill."""
+    """Return the notebook's parameters. As in papermill, later sources override earlier ones."""
     parameters: dict[str, object] = {}
     with suppress(OSError, ValueError, TypeError, yaml.YAMLError):  # papermill reports these
         texts = [b64decode(text) for text in arguments["parameters_base64"] or ()]

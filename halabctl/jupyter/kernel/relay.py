@@ -107,7 +107,8 @@ def _start_kernel(stack: ExitStack, request: bytes) -> socket.socket:
         for name, value in os.environ.items()
         if name.startswith(PREFIX)
     ]
-    advice = f"so first run `{''.join(assignments)}{network_guard.find_halab_command()} kernel` in a terminal"
+    kernel_command = f"{''.join(assignments)}{network_guard.find_halab_command()} kernel"
+    advice = f"so first run `{kernel_command}` in a terminal"
     if (service := Client(settings.folder / SOCKET)).answers:
         link = stack.enter_context(service.talk("kernel"))
     elif (sudo := _find_sudo_prefix()) is None:

@@ -129,7 +129,10 @@ class PictureHandler(BaseHTTPRequestHandler):
     def _send_picture_page(self) -> None:
         """Send the page that draws. Only its own script knows the nonce, so no other one runs."""
         nonce = secrets.token_urlsafe()
-        policy = f"{OWN_POLICY}; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'"
+        policy = (
+            f"{OWN_POLICY}; script-src 'nonce-{nonce}'; "
+            f"style-src 'nonce-{nonce}'; connect-src 'self'"
+        )
         self._send(HTML, render("live.html.j2", nonce=nonce, colours=colours).encode(), policy)
 
     def _send_node_page(self, target: str) -> None:

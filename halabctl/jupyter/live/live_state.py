@@ -59,7 +59,8 @@ NOT_POLLED = NodeView(at=float("-inf"))
 def observe(node: Node, on_answer: Callable[[], None] = lambda: None) -> NodeView:
     """Observe a node from outside, then ask the node itself.
 
-    A node that does not answer raises nothing. `on_answer` is called after each of its first answers.
+    A node that does not answer raises nothing. `on_answer` is called after each of its first
+    answers, to show that the node is alive.
     """
     try:
         power = node.state
@@ -192,7 +193,7 @@ def _find_address_holders(lab: Lab, views: dict[str, NodeView]) -> dict[str, lis
 
 
 def _describe_cluster(status: Status | None, views: dict[str, NodeView]) -> dict:
-    """What the reporter says about the cluster. Without one, corosync still knows of quorum."""
+    """Return the picture's data on the cluster. Without a status, corosync tells the quorum."""
     if status is None:
         answers = {view.quorate for view in views.values()} - {None}
         quorum = any(answers) if answers else None
@@ -208,7 +209,7 @@ def _describe_cluster(status: Status | None, views: dict[str, NodeView]) -> dict
 
 
 def _choose_reporter(views: dict[str, NodeView]) -> tuple[str | None, Status | None]:
-    """The node that speaks for the cluster: the first with quorum, else the first."""
+    """Return the node that speaks for the cluster, and its status. One with quorum wins."""
     first = None
     for name, view in views.items():
         if view.status is None:

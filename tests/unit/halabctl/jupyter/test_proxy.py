@@ -187,7 +187,7 @@ def test_the_explanation_keeps_its_port(monkeypatch, why):
     async def asked():
         offered = asyncio.Event()
         async with await asyncio.start_server(print, proxy.LOCALHOST, 0) as relay:
-            waiting = asyncio.create_task(page._until_replaced(relay, offered.set))
+            waiting = asyncio.create_task(page.wait_until_replaced(relay, offered.set))
             await offered.wait()
             port = relay.sockets[0].getsockname()[1]
             with pytest.raises(UsageError, match="another --port"):

@@ -24,7 +24,7 @@ import asyncio, sys
 from halabctl.jupyter import closed_page
 async def keep():
     relay = await asyncio.start_server(print, "127.0.0.1", int(sys.argv[1]))
-    await closed_page._until_replaced(relay, lambda: print("offered", flush=True))
+    await closed_page.wait_until_replaced(relay, lambda: print("offered", flush=True))
 asyncio.run(keep())
 """
 NEW_LAB = """
