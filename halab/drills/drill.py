@@ -141,6 +141,7 @@ def run_on_holder(
     problems, error = [], None
     with probe:
         until.served(probe)
+        Event().wait(1)  # the timeline needs a moment before the fault
         probe.mark(name)
         try:
             with fault.inject(victim, service):

@@ -104,17 +104,17 @@ def _remove_traces(node: Node) -> None:
 def _ensure_daemons(node: Node) -> None:
     """Restart the cluster's daemons if they do not run or do not answer.
 
-    A node that boots gets the time to start them itself; daemons that run get the time to find a
-    DC."""
+    A node that boots gets the time to start them itself, and running daemons the time to find a DC.
+    """
     with suppress(DeadlinePassed):
         eventually(lambda: not _boots(node), within=30)
 
-    def decided(problem: str) -> bool:
-        """Whether waiting is over: the daemons are well, or nothing will start them."""
-        return not problem or _stays_down(problem)
+    def is_decided(problem: str) -> bool:
+        """Tell whether waiting is over: the daemons are well, or nothing will start them."""
+        return not problem or _stays_down(node)
 
     with suppress(DeadlinePassed):
-        if not eventually(lambda: daemon_problem(node), decided, within=10, every=0.2):
+        if not eventually(lambda: daemon_problem(node), is_decided, within=10, every=0.2):
             return
     if daemon_problem(node):
         restart(node)
@@ -148,7 +148,7 @@ def restart_if_down(node: Node) -> None:
     """Restart the cluster's daemons if they have ended and nothing will start them.
 
     pacemakerd stays down when it learns that its own node was fenced (exit status 100)."""
-    if node.state == "running" and not _boots(node) and _stays_down(daemon_problem(node)):
+    if node.state == "running" and not _boots(node) and _stays_down(node):
         restart(node)
 
 
@@ -157,8 +157,11 @@ def _boots(node: Node) -> bool:
     return state in ("initializing", "starting")  # systemctl(1)
 
 
-def _stays_down(problem: str) -> bool:
-    return problem.startswith("corosync is") and "activating" not in problem
+def _stays_down(node: Node) -> bool:
+    """Tell whether the unit of corosync or pacemaker has ended, and systemd starts neither."""
+    states = node.run("systemctl is-active corosync pacemaker").stdout.split()
+    is_changing = any(state.endswith("activating") for state in states)
+    return len(states) == 2 and states != ["active", "active"] and not is_changing
 
 
 def daemon_problem(node: Node) -> str:
