@@ -106,7 +106,7 @@ def await_return(node: Node, peer: Node) -> str:
             retry=(StudentError,),
         )
     except DeadlinePassed:
-        reason = units.why_down(node) or "its daemons run, but the cluster does not see it"
+        reason = units.explain_why_down(node) or "its daemons run, but the cluster does not see it"
         return f"did not come back: {reason}"
     if obstacle:
         return obstacle
@@ -127,7 +127,7 @@ def _find_obstacle(node: Node, peer: Node) -> str | None:
         return f"came back in {'standby' if node.name in status.standby else 'maintenance'}"
     if node.run("systemctl is-system-running").stdout.strip() in ("initializing", "starting"):
         return None
-    reason = units.why_down(node)
+    reason = units.explain_why_down(node)
     if reason and not re.search(" is (masked|failed)", reason) and _has_timer(node):
         return None
     return f"did not come back: {reason}" if reason else None
@@ -157,7 +157,7 @@ def bring_back(lab: Lab, node: Node, peer: Node, settings: str) -> bool:
     """
     with suppress(HalabError):
         restore_settings(peer, settings)
-        if units.why_down(node):
+        if units.explain_why_down(node):
             units.start(node)
         until.all_ready(lab)
         return True

@@ -68,7 +68,7 @@ def _prepare_single_device(lab: Lab) -> None:
 
 def _require_device(lab: Lab, name: str, section: str) -> None:
     """Raise StudentError without this device: the cell would show the opposite of its lesson."""
-    if name not in stonith.read_devices(next(iter(notes.healthy(lab)), lab.node(1))):
+    if name not in stonith.read_devices(next(iter(notes.list_healthy(lab)), lab.node(1))):
         raise StudentError(
             f"this cell needs the device {name}, but your own configuration is in place",
             fix=f'run the cells of the section "{section}" from its beginning',

@@ -22,7 +22,7 @@ from halab.core.errors import DeadlinePassed, HalabError, LabError, Unreachable
 from halab.core.timeouts import eventually, seconds
 from halab.drills import units
 from halab.drills.drill_notes import undone_by
-from halab.drills.heal import heal, problems, run_with_quorum
+from halab.drills.heal import heal, list_problems, run_with_quorum
 from halab.drills.node_repair import CORES
 from halab.lab.observations import Double, Observation, Observer, find_doubles
 lazy from halab.lab.lab import Lab
@@ -235,7 +235,7 @@ def drill_each_node(lab: Lab) -> tuple[Drill, ...]:
 
 def _is_healthy(lab: Lab) -> bool:
     with suppress(HalabError):
-        return not any(problems(lab))
+        return not any(list_problems(lab))
     return False
 
 
@@ -365,7 +365,7 @@ def _wait_for_return(lab: Lab, victim: Node) -> str:
     # The task allows a delay at boot of almost a minute.
     missing = _await_step("all nodes are ready", lambda: _are_all_ready(lab), within="election")
     if missing:
-        return units.why_down(victim) or missing
+        return units.explain_why_down(victim) or missing
     return ""
 
 

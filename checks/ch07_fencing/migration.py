@@ -75,7 +75,7 @@ def _remove_our_devices(lab: Lab) -> str:
     first = lab.node(1)
     if not first.run("test -e %s", ASIDE).ok:
         return ""
-    member = next(iter(notes.healthy(lab)), first)  # after the lie, the first is no member
+    member = next(iter(notes.list_healthy(lab)), first)  # after the lie, the first is no member
     configuration = cib_edits.read(member)
     removed = sorted(OURS & cib_edits.index_objects(configuration).keys())
     for topology in configuration.findall("fencing-topology"):

@@ -28,7 +28,9 @@ def set_aside(lab: Lab) -> None:
     """
     if notes.is_restore_due(lab) or lab.node(1).run("test -e %s", ASIDE).ok:
         return
-    member = next(iter(notes.healthy(lab)), lab.node(1))  # after the lie, the first is no member
+    member = next(
+        iter(notes.list_healthy(lab)), lab.node(1)
+    )  # after the lie, the first is no member
     student_devices = list(stonith.read_devices(member))
     if not student_devices:
         raise StudentError(
@@ -56,5 +58,5 @@ def remove_the_liar(lab: Lab) -> str:
     Its device goes first, because that would fail without its agent.
     """
     undo.restore_saved_configuration(lab)
-    removed = lab.each(lambda node: node.run("rm %s", LIAR).ok, notes.reachable(lab))
+    removed = lab.each(lambda node: node.run("rm %s", LIAR).ok, notes.list_reachable(lab))
     return f"removed {LIAR}" if any(removed.values()) else ""

@@ -6,7 +6,7 @@ Its cell may have run before, or may have been interrupted.
 from halab.core.errors import HalabError, StudentError
 from halab.course import asking, batch_runs, bookmarks, exercises
 from halab.drills import faults, until
-from halab.drills.node_repair import status_if_healthy
+from halab.drills.node_repair import require_healthy_status
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 lazy from halab.course import questions
@@ -72,7 +72,7 @@ def is_cluster_whole(lab: Lab) -> bool:
     if any(node.state != "running" for node in lab) or not lab.holder():
         return False
     try:
-        views = lab.each(status_if_healthy).values()
+        views = lab.each(require_healthy_status).values()
     except HalabError:
         return False
     names = tuple(node.name for node in lab)

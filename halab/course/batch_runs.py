@@ -41,7 +41,7 @@ def admit(lab: Lab) -> None:
     if not is_running():
         return
     if saved_clusters.is_run_in_progress(lab.settings.paths):
-        refuse(lab_lock.refusal(lab_lock.holder(lab.settings.paths) or "`halab run`"))
+        refuse(lab_lock.make_refusal(lab_lock.read_holder(lab.settings.paths) or "`halab run`"))
     try:  # the kernel of the chapter before may still be ending
         eventually(lambda: not _has_other_kernel() or clusters.is_empty(lab), within=3)
     except DeadlinePassed:

@@ -80,7 +80,7 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
     if manifest.optional:
         chapters.select_runnable([manifest.name], lab.settings)
     batch_runs.admit(lab)
-    lab_lock.catch_up(lab)
+    lab_lock.undo_killed_drill(lab)
     end_tour(lab)
     if manifest.optional and batch_runs.is_on_students_cluster(lab):
         raise batch_runs.WOULD_UNDO

@@ -71,7 +71,7 @@ def enter(lab: Lab) -> None:
 
     The cluster becomes the student's, unless the person only watches a run or repairs an incident.
     """
-    lab_lock.catch_up(lab)
+    lab_lock.undo_killed_drill(lab)
     paths = lab.settings.paths
     if not saved_clusters.read_maker(paths) or is_in_command():
         return

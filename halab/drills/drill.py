@@ -20,7 +20,7 @@ from halab.drills.client import ClientOptions
 from halab.drills.drill_undo import record_drill
 from halab.drills.faults import catalogue
 from halab.drills.faults.catalogue import Breaks, Entry
-from halab.drills.heal import quorate_node
+from halab.drills.heal import find_quorate_node
 from halab.drills.history import History
 from halab.drills.lab_lock import lock_lab
 from halab.drills.measure import Measurement
@@ -195,7 +195,7 @@ def repair_service(lab: Lab, service: Service, *, home: Node) -> str:
 
 def is_fencing_enabled(lab: Lab) -> bool:
     """Tell whether fencing is on. Raises StudentError if no node has quorum."""
-    return fencing.is_enabled(quorate_node(lab))
+    return fencing.is_enabled(find_quorate_node(lab))
 
 
 def _wait_for_service(
@@ -240,7 +240,7 @@ def _measure(history: History, name: str, is_fencing_on: bool) -> Measurement:
     return Measurement(
         fault=name,
         fencing=is_fencing_on,
-        gap=round(measure.gap(history.outages, begin, end), 3),
+        gap=round(measure.find_longest_outage(history.outages, begin, end), 3),
         lost=sum(sample.node is None for sample in requests),
         wrong=sum(sample.wrong for sample in requests),
         double=round(history.double_seconds, 3),

@@ -35,12 +35,12 @@ class DrillNote(BaseModel):
     tables: list[str] = []
     #: A node and a command for each change that lasts, the oldest first.
     owed: list[tuple[str, str]] = []
-    #: The same for what must succeed before the node may join the cluster again.
+    #: A node and a command for each undo that must succeed before the node joins again.
     before_joining: list[tuple[str, str]] = []
 
 
 def read(paths: LabPaths) -> DrillNote | None:
-    """The note about the lab's cluster. A damaged one counts as none."""
+    """Return the note of the lab's unfinished drill. A damaged one counts as none."""
     with suppress(LabError):
         return read_record(saved_clusters.drill_note_file(paths), DrillNote, fix="")
     return None
@@ -55,10 +55,10 @@ def record_undo(
         yield
         return
     paths, entry = node.lab.settings.paths, (node.name, quote(command, *args))
-    with _changing(paths, before_joining) as entries:
+    with _edit_commands(paths, before_joining) as entries:
         entries.append(entry)
     yield
-    with _changing(paths, before_joining) as entries, suppress(ValueError):
+    with _edit_commands(paths, before_joining) as entries, suppress(ValueError):
         entries.remove(entry)
 
 
@@ -74,7 +74,8 @@ def undone_by(node: Node, command: str, *args: object) -> Iterator[None]:
 
 
 @contextmanager
-def _changing(paths: LabPaths, before_joining: bool) -> Iterator[list[tuple[str, str]]]:
+def _edit_commands(paths: LabPaths, before_joining: bool) -> Iterator[list[tuple[str, str]]]:
+    """Give the note's list of undo commands, and store the note after the block."""
     with _writing:
         note = read(paths)
         if not note:

@@ -36,10 +36,10 @@ def bring_nodes_back(lab: Lab, victim: Node | None) -> None:
     try:
         recovery.recover(lab, baseline)
     except HalabError:
-        if len(node_repair.reachable(lab)) < len(names):
+        if len(node_repair.list_reachable(lab)) < len(names):
             raise
         with suppress(HalabError):  # `clean_up` says what remains wrong
-            member = heal.quorate_node(lab)
+            member = heal.find_quorate_node(lab)
             if victim and not pacemaker.cib(member).xpath("//lrm_rsc_op[@op-status='-1']"):
                 # Without fencing, nobody has reset a node whose daemons have lost their state.
                 node_repair.restart(victim)
@@ -51,7 +51,7 @@ def bring_nodes_back(lab: Lab, victim: Node | None) -> None:
 def clean_up(lab: Lab, service: Service) -> None:
     """Remove the failures that a drill has caused, and let the cluster find what it has missed."""
     with suppress(HalabError):  # `find_problem` says what remains wrong
-        member = heal.quorate_node(lab)
+        member = heal.find_quorate_node(lab)
         if pacemaker.status(member).failures:
             member.run("crm_resource --cleanup")
             recovery.wait_until_at_rest(member)

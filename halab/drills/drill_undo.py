@@ -31,9 +31,9 @@ def record_drill(lab: Lab, by: str) -> Iterator[None]:
         yield
         return
     path = saved_clusters.drill_note_file(lab.settings.paths)
-    with lock_or_refuse(lab.settings.paths.drill_lock, "a drill") as held:
-        write_record(path, _before(lab, by))
-        os.environ[IN_DRILL] = str(held.fileno())
+    with lock_or_refuse(lab.settings.paths.drill_lock, "a drill") as lock:
+        write_record(path, _make_note(lab, by))
+        os.environ[IN_DRILL] = str(lock.fileno())
         try:
             yield
         except BaseException:  # the interrupt may have hit the block's own repair
@@ -46,9 +46,10 @@ def record_drill(lab: Lab, by: str) -> Iterator[None]:
         path.unlink(missing_ok=True)
 
 
-def _before(lab: Lab, by: str) -> DrillNote:
-    reachable = node_repair.reachable(lab)
-    members = node_repair.healthy(lab, reachable)
+def _make_note(lab: Lab, by: str) -> DrillNote:
+    """Return a note of what is well in the cluster now."""
+    reachable = node_repair.list_reachable(lab)
+    members = node_repair.list_healthy(lab, reachable)
     note = DrillNote(by=by, tables=packet_filter.list_tables(lab.host))
     note.reachable = [node.name for node in reachable]
     note.healthy = [node.name for node in members]

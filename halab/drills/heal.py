@@ -1,6 +1,7 @@
-"""Heal a cluster, whatever happened to it: undo faults, repair each node, clean up, and verify.
+"""`heal` makes the course's cluster healthy, whatever has happened to it, and verifies that.
 
-The verification uses what an observer outside sees, and what every node itself reports.
+It is `recovery.recover` for all nodes. Unlike that, it ends every standby, and restarts daemons as
+a last resort.
 """
 
 from collections.abc import Iterator
@@ -14,17 +15,17 @@ from halab.core.timeouts import eventually, seconds, stays
 from halab.drills import end_standby, recovery
 from halab.drills.node_repair import (
     CORES,
-    cib_file_problem,
-    daemon_problem,
+    find_cib_file_problem,
+    find_daemon_problem,
+    require_healthy_status,
     restart,
     restart_if_down,
-    status_if_healthy,
 )
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
 #: Prints a digest of all that a start of corosync reads; `%s` is its configuration file.
-_COROSYNC_FILES = """{ systemctl cat corosync
+_DIGEST_COROSYNC_FILES = """{ systemctl cat corosync
 find %s /etc/corosync /etc/default/corosync /etc/hosts -type f -exec sha256sum {} +
 } | sha256sum"""
 #: The states of nodes in which corosync was seen to run with what its file says.
@@ -53,7 +54,7 @@ def heal(lab: Lab, *, settings: bool = True) -> None:
 
     def undo_administration() -> None:
         with suppress(HalabError):  # the verification tries again
-            node = quorate_node(lab)
+            node = find_quorate_node(lab)
             _undo_administration(node, pacemaker.status(node), settings=settings)
 
     patience = 60  # seconds
@@ -64,7 +65,7 @@ def heal(lab: Lab, *, settings: bool = True) -> None:
     try:
         _verify(lab, patience, settings=settings)
     except LabError:
-        broken = tuple(node for node in lab if daemon_problem(node))
+        broken = tuple(node for node in lab if find_daemon_problem(node))
         lab.each(restart, broken or lab.nodes)
         _verify(lab, "election", settings=settings)
     if settings and _load_corosync_files(lab):
@@ -77,23 +78,23 @@ def _load_corosync_files(lab: Lab) -> bool:
     A reload comes first. Nodes where it is not enough are restarted.
     Raises StudentError if corosync would not start with the file."""
 
-    def differing() -> tuple[Node, ...]:
-        found = lab.each(_differs_from_its_file)
-        return tuple(node for node in lab if found[node.name])
+    def list_differing() -> tuple[Node, ...]:
+        differs = lab.each(_differs_from_its_file)
+        return tuple(node for node in lab if differs[node.name])
 
-    if not differing():
+    if not list_differing():
         return False
     lab.nodes[0].check_output("corosync-cfgtool -R")
-    lab.each(restart, differing())
+    lab.each(restart, list_differing())
     return True
 
 
 def _differs_from_its_file(node: Node) -> bool:
-    """Whether corosync would start with other values than it has. Raises StudentError.
+    """Tell whether corosync would start with other values than it runs with.
 
     The trial start takes a second. It is not repeated while files and values stay the same.
     """
-    files = node.run(_COROSYNC_FILES, corosync.find_config_path(node)).stdout
+    files = node.run(_DIGEST_COROSYNC_FILES, corosync.find_config_path(node)).stdout
     running = corosync.parse_settings(
         node.run("timeout 5 sh -c %s", corosync.SETTINGS_COMMAND).stdout
     )
@@ -110,12 +111,12 @@ def _verify(lab: Lab, within: str | float, *, settings: bool) -> None:
 
     Raises LabError with those that are left."""
 
-    def problems_left() -> list[str]:
+    def clean_up_and_look() -> list[str]:
         """The problems, after a clean-up if there are any."""
         # Two samples: a clean-up starts its probes a moment later, and they may find that a
         # resource is gone.
         left = stays(
-            lambda: list(problems(lab)),
+            lambda: list(list_problems(lab)),
             lambda left: not left,
             samples=2,
             every=seconds(0.5),
@@ -128,7 +129,7 @@ def _verify(lab: Lab, within: str | float, *, settings: bool) -> None:
 
     try:
         eventually(
-            problems_left,
+            clean_up_and_look,
             lambda left: not left,
             within=within,
             every=seconds(0.2),  # each poll is work for the nodes, more so for slow ones
@@ -142,8 +143,8 @@ def _verify(lab: Lab, within: str | float, *, settings: bool) -> None:
         ) from None
 
 
-def quorate_node(lab: Lab) -> Node:
-    """A node of the partition that has quorum, to run a command on.
+def find_quorate_node(lab: Lab) -> Node:
+    """Return a node of the partition that has quorum, to run a command on.
 
     Raises StudentError if there is none."""
     for node in lab:
@@ -155,7 +156,7 @@ def quorate_node(lab: Lab) -> Node:
 
 def run_with_quorum(lab: Lab, command: str, *args: object) -> None:
     """Run a command on a node that has quorum; wait for one if there is none yet."""
-    node = eventually(lambda: quorate_node(lab), within="election", retry=(HalabError,))
+    node = eventually(lambda: find_quorate_node(lab), within="election", retry=(HalabError,))
     node.check_output(command, *args)
 
 
@@ -165,15 +166,15 @@ def _clean_up(lab: Lab, *, settings: bool) -> None:
     With `settings`, also undo moves.
     """
     try:
-        node = eventually(lambda: quorate_node(lab), within="election", retry=(StudentError,))
+        node = eventually(lambda: find_quorate_node(lab), within="election", retry=(StudentError,))
     except DeadlinePassed:
         return
     status = pacemaker.status(node)
     _undo_administration(node, status, settings=settings)
     if status.failures:
-        if _stays_idle(node):
+        if _is_steadily_idle(node):
             node.run("crm_resource --cleanup")
-    elif not ask(f"http://{lab.virtual_ip}/") and _stays_idle(node):
+    elif not ask(f"http://{lab.virtual_ip}/") and _is_steadily_idle(node):
         # Something ended and nobody noticed: find it now, not at the next monitor.
         node.run("crm_resource --refresh")
     recovery.remove_stray_addresses(node)
@@ -194,14 +195,14 @@ def _undo_administration(node: Node, status: pacemaker.Status, *, settings: bool
                 node.check_output("crm_resource --clear --resource %s", constraint["rsc"])
 
 
-def _stays_idle(node: Node) -> bool:
-    """Whether the DC is idle, twice in a row.
+def _is_steadily_idle(node: Node) -> bool:
+    """Tell whether the DC is idle twice in a row.
 
     A moment after a clean-up the DC probes everything. Another clean-up would start that again."""
     return stays(lambda: pacemaker.idle(node), samples=2, every=seconds(1))
 
 
-def problems(lab: Lab) -> Iterator[str]:
+def list_problems(lab: Lab) -> Iterator[str]:
     """Give a sentence for each thing that is wrong with the cluster or the course's page."""
     yield from list_cluster_problems(lab)
     sights = lab.holders()
@@ -217,19 +218,20 @@ def list_cluster_problems(lab: Lab) -> Iterator[str]:
     """Give a sentence for each node whose network, daemons or view of the cluster are wrong."""
     for name, fault in lab.network.faults(node.name for node in lab).items():
         yield f"{name}: {fault}"
-    for name, problem in lab.each(_node_problem).items():
+    for name, problem in lab.each(_find_node_problem).items():
         if problem:
             yield f"{name}: {problem}"
 
 
-def _node_problem(node: Node) -> str:
+def _find_node_problem(node: Node) -> str:
+    """Say what is wrong with a node, or with its view of the cluster; empty if nothing is."""
     if node.state != "running":
         return node.state
     members = corosync.joined(node)
     if members != [other.number for other in node.lab]:
         return f"sees members {members}"
     try:
-        status = status_if_healthy(node)
+        status = require_healthy_status(node)
     except StudentError as error:
         return str(error.seen)
     if status.ready != tuple(other.name for other in node.lab):
@@ -239,4 +241,4 @@ def _node_problem(node: Node) -> str:
         return f"the DC is busy: {state}"
     cores = node.run(f"find {CORES} -name 'core*' -type f 2>/dev/null").stdout.split()
     left = [*status.failures, *status.orphans, *status.unmanaged, *cores]
-    return cib_file_problem(node) or ", ".join(left)
+    return find_cib_file_problem(node) or ", ".join(left)

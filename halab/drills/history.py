@@ -102,7 +102,7 @@ class History:
     @property
     def servers(self) -> list[str]:
         """The nodes that answered, in order; consecutive repeats appear once."""
-        return _folded(sample.node for sample in self.samples)
+        return _drop_repeats(sample.node for sample in self.samples)
 
     @property
     def outages(self) -> list[Outage]:
@@ -112,12 +112,12 @@ class History:
         first."""
         unanswered = [sample.sent for sample in self.samples if sample.node is None]
         answered = sorted(sample.done for sample in self.samples if sample.node)
-        found = []
+        outages = []
         for start, end in pairwise([0.0, *answered, self.end]):
             first = bisect_left(unanswered, start)
             if first < bisect_left(unanswered, end):
-                found.append(Outage(start, end))
-        return found
+                outages.append(Outage(start, end))
+        return outages
 
     @property
     def longest(self) -> float:
@@ -128,7 +128,7 @@ class History:
     @property
     def holders(self) -> list[str]:
         """Who held the address, in order, each change once; several at a time as `a and b`."""
-        return _folded(" and ".join(seen.holders) for seen in self.observations)
+        return _drop_repeats(" and ".join(seen.holders) for seen in self.observations)
 
     @property
     def doubles(self) -> list[Double]:
@@ -151,7 +151,7 @@ class History:
         return sum(double.seconds for double in self.doubles)
 
 
-def _folded(names: Iterable[str | None]) -> list[str]:
-    """The names without empty ones and without consecutive repeats."""
+def _drop_repeats(names: Iterable[str | None]) -> list[str]:
+    """Return the names without empty ones and without consecutive repeats."""
     present = filter(None, names)
     return [name for name, _ in groupby(present)]

@@ -1,4 +1,7 @@
-"""One command at a time changes a cluster, and it first takes back what a killed drill has left."""
+"""Let only one command at a time change a cluster.
+
+Whoever takes the lock first undoes the faults that a killed drill has left.
+"""
 
 import os
 import sys
@@ -18,14 +21,14 @@ from halab.lab import incident_record
 lazy from halab.drills.drill_undo import undo_drill
 lazy from halab.lab.lab import Lab
 
-#: The file that names the command whose turn it is. Its kernels and programs inherit this variable.
-TURN = "_HALAB_TURN"
+#: A variable that is set while a command holds the lab. Its kernels and programs inherit it.
+HOLDS_LAB = "_HALAB_TURN"
 #: A part of a run in several labs. That run holds the lab between its parts, too.
 BRANCH = "a branch of `halab run`"
 #: Seconds that an interrupted command may need for its repairs.
-REPAIRS = 300
-#: That file, while this very process holds the lab.
-_own: list[Path] = []
+REPAIR_SECONDS = 300
+#: The file with the holder's name, while this very process holds the lab.
+_own_holder_files: list[Path] = []
 
 
 @contextmanager
@@ -38,39 +41,42 @@ def lock_lab(
     block may be a part of the command that holds the lab, as a check in a notebook of a run is.
     """
     paths = lab.settings.paths
-    name = name_file(paths)
+    holder_file = get_holder_file(paths)
     with ExitStack() as stack:
-        is_part = reentrant and os.environ.get(TURN) == str(name)
+        is_part = reentrant and os.environ.get(HOLDS_LAB) == str(holder_file)
         if not is_part and paths.locks.is_dir():  # without a lab, the block says what is wrong
             if command != BRANCH and is_held(saved_clusters.branches_lock(paths)):
-                raise refusal("`halab run`")
+                raise make_refusal("`halab run`")
             _wait_for_lock(stack, paths, shared)
             with suppress(OSError):  # on a full disk, the others wait instead
-                write_text(name, command)
-            _own.append(name)
-            stack.callback(ending)
-            os.environ[TURN] = str(name)
-            stack.callback(os.environ.pop, TURN, None)
+                write_text(holder_file, command)
+            _own_holder_files.append(holder_file)
+            stack.callback(withdraw_name)
+            os.environ[HOLDS_LAB] = str(holder_file)
+            stack.callback(os.environ.pop, HOLDS_LAB, None)
             _wait_for_checker(paths)
-        take_back_leftover(lab)
+        undo_killed_drill_under_lock(lab)
         yield
 
 
-def catch_up(lab: Lab) -> None:
-    """Take back what a killed drill has left, before a person works on the cluster."""
+def undo_killed_drill(lab: Lab) -> None:
+    """Undo what a killed drill has left, unless another command holds the lab."""
     if saved_clusters.drill_note_file(lab.settings.paths).exists():
         with suppress(UsageError), lock_lab(lab, "a repair"):  # the drill may still be in progress
             pass
 
 
-def take_back_leftover(lab: Lab) -> None:
-    """The same for the command that holds the lab. A stopped cluster keeps its note."""
+def undo_killed_drill_under_lock(lab: Lab) -> None:
+    """Undo what a killed drill has left. The caller holds the lab.
+
+    A stopped cluster keeps its note until it runs again.
+    """
     paths = lab.settings.paths
-    by = leftover(paths)
-    if not by or saved_clusters.stopped_mark(paths).exists():
+    interrupted = find_killed_drill(paths)
+    if not interrupted or saved_clusters.stopped_mark(paths).exists():
         return
     with lock_or_refuse(paths.drill_lock, "a repair"):
-        _say(f"{by} did not end in order, so halab is taking back its faults")
+        _say(f"{interrupted} did not end in order, so halab is taking back its faults")
         try:
             undo_drill(lab)
         except HalabError as error:  # it must not block every later command, such as a reset
@@ -80,57 +86,60 @@ def take_back_leftover(lab: Lab) -> None:
             _say("these faults are gone")
 
 
-def leftover(paths: LabPaths) -> str:
-    """What has left its note and no longer runs, as in "a check"; empty if nothing has."""
+def find_killed_drill(paths: LabPaths) -> str:
+    """Name the work that has left its note and no longer runs, such as "a check"; else empty."""
     note = drill_notes.read(paths)
     return note.by if note and not is_held(paths.drill_lock) else ""
 
 
-def holder(paths: LabPaths) -> str:
-    """The command that took the lab last; empty if it has ended or is ending."""
+def read_holder(paths: LabPaths) -> str:
+    """Return the name of the command that holds the lab; empty if it has ended or is ending."""
     with suppress(OSError):
-        return "".join(filter(str.isprintable, read_text(name_file(paths))[:80]))
+        return "".join(filter(str.isprintable, read_text(get_holder_file(paths))[:80]))
     return ""
 
 
-def ending() -> None:
+def withdraw_name() -> None:
     """Say that this command is ending, so that the next one waits for its repairs."""
     with suppress(IndexError, OSError):
-        _own.pop().unlink()
+        _own_holder_files.pop().unlink()
 
 
-def name_file(paths: LabPaths) -> Path:
+def get_holder_file(paths: LabPaths) -> Path:
+    """Return the file that names the command which holds the lab."""
     return paths.locks / "holder"
 
 
 def _wait_for_lock(stack: ExitStack, paths: LabPaths, shared: bool) -> None:
-    begun, said = time.monotonic(), False
+    begun, has_announced = time.monotonic(), False
     while True:
         with suppress(UsageError):
             stack.enter_context(lock_or_refuse(paths.run_lock, "", shared=shared))
             return
         waited = time.monotonic() - begun
         if waited > 0.5:  # `is_held` takes the lock for a moment, too
-            if holder(paths) or waited > seconds(REPAIRS):
-                raise refusal(holder(paths) or "another command")
-            if not said:
-                said = True
+            if read_holder(paths) or waited > seconds(REPAIR_SECONDS):
+                raise make_refusal(read_holder(paths) or "another command")
+            if not has_announced:
+                has_announced = True
                 _say("waiting until the last command has cleaned up")
         time.sleep(0.1)
 
 
 def _wait_for_checker(paths: LabPaths) -> None:
-    """The checker outlives a command that is killed, and repairs what it has broken."""
+    """Wait for the checker of a killed command, which lives on and repairs what it has broken."""
     locks = (paths.drill_lock, incident_record.work_lock(paths))
     if any(map(is_held, locks)):
         _say("waiting until the interrupted check has taken back its faults")
         what = "the interrupted check has ended"
-        eventually(lambda: not any(map(is_held, locks)), within=REPAIRS, what=what)
+        eventually(lambda: not any(map(is_held, locks)), within=REPAIR_SECONDS, what=what)
 
 
-def refusal(who: str) -> UsageError:
-    """The error for a second command."""
-    message = f"{who} is already in progress in this lab, and only one command may change a cluster"
+def make_refusal(command: str) -> UsageError:
+    """Return the error for a command that finds the lab held by another one."""
+    message = (
+        f"{command} is already in progress in this lab, and only one command may change a cluster"
+    )
     return UsageError(message, fix="wait for it to end, or interrupt it")
 
 

@@ -50,12 +50,12 @@ class Terms:
 
     @property
     def parts(self) -> dict[str, float]:
-        """Those that happened, in order, without `start`: their sum is the time to the page."""
-        found = {}
+        """The phases that happened, in order and without `start`. They add up to the outage."""
+        parts = {}
         for name, length in asdict(self).items():
             if length is not None and name != "start":
-                found[name] = length
-        return found
+                parts[name] = length
+        return parts
 
     @property
     def rounded(self) -> Terms:
@@ -112,14 +112,14 @@ class Measurement:
 
     @classmethod
     def load(cls, record: object) -> Measurement:
-        """The measurement that `json` made this record from.
+        """Return the measurement that `json` has made this record from.
 
         Raises ValueError for any other record."""
         return TypeAdapter(cls).validate_python(record)
 
 
 def explain(history: History) -> Terms:
-    """What the time from the fault (the history's first mark) to the page is made of.
+    """Split the time from the fault until the page was back into its phases.
 
     Raises UsageError for a history without the nodes' journals (`Probe.read_journals`)."""
     if not history.victim:
@@ -127,11 +127,13 @@ def explain(history: History) -> Terms:
             "this history lacks the nodes' journals", fix="history = probe.read_journals(victim)"
         )
     service = history.service or SERVICE
-    return terms(history.events, history.fault_at, page_back(history), history.victim, service)
+    return terms(
+        history.events, history.fault_at, find_return_of_page(history), history.victim, service
+    )
 
 
-def page_back(history: History) -> float | None:
-    """When the page was back after the fault (s); None if it did not come back.
+def find_return_of_page(history: History) -> float | None:
+    """Return when the page was back after the fault (s); None if it did not come back.
 
     This is the first page of another node. If the page need not move (`history.elsewhere` is
     false), it is the end of the longest outage."""
@@ -145,8 +147,8 @@ def page_back(history: History) -> float | None:
     return None
 
 
-def gap(outages: Iterable[Outage], begin: float, end: float) -> float:
-    """The longest outage (s) of which a part lies between these two times; 0 if there is none."""
+def find_longest_outage(outages: Iterable[Outage], begin: float, end: float) -> float:
+    """Return the longest outage (s) that overlaps these two times; 0 if there is none."""
     longest = 0.0
     for outage in outages:
         if outage.end > begin and outage.start <= end:
@@ -161,7 +163,7 @@ def terms(
     victim: str,
     service: tuple[str, ...] = SERVICE,
 ) -> Terms:
-    """The terms according to the survivors' journals, that is of all nodes except the victim.
+    """Return the phases of a failover, from the journals of all nodes except the victim.
 
     Args:
         events: what the journals say.
@@ -173,32 +175,36 @@ def terms(
     Events after the page count only for `start`: an agent reports its start when the page is
     already there."""
     later = sorted(event for event in events if event.at >= fault)
-    start = _start(later, page, service)
+    start = _measure_start(later, page, service)
     before_page = [event for event in later if page is None or event.at <= page]
     survivors = [event for event in before_page if event.node != victim]
-    lost = _first(survivors, "token lost", fault)
+    lost = _find_first_time(survivors, "token lost", fault)
     if lost is None:
         if page is None:
             return Terms()
-        planned = _first(before_page, "transition", fault)
+        planned = _find_first_time(before_page, "transition", fault)
         return Terms(
-            detection=_between(fault, planned), recovery=_between(planned, page), start=start
+            detection=_subtract_times(fault, planned),
+            recovery=_subtract_times(planned, page),
+            start=start,
         )
-    membership = _first(survivors, "membership", lost)
-    planned = _first(survivors, "transition", membership)
-    fenced = _first(survivors, "fenced", planned, victim)
+    membership = _find_first_time(survivors, "membership", lost)
+    planned = _find_first_time(survivors, "transition", membership)
+    fenced = _find_first_time(survivors, "fenced", planned, victim)
     return Terms(
-        detection=_between(fault, lost),
-        consensus=_between(lost, membership),
-        decision=_between(membership, planned),
-        fencing=_between(planned, fenced),
-        recovery=_between(fenced or planned, page),
+        detection=_subtract_times(fault, lost),
+        consensus=_subtract_times(lost, membership),
+        decision=_subtract_times(membership, planned),
+        fencing=_subtract_times(planned, fenced),
+        recovery=_subtract_times(fenced or planned, page),
         start=start,
     )
 
 
-def _first(events: list[Event], kind: str, since: float | None, about: str = "") -> float | None:
-    """When the first event of this kind happened, at or after `since`; None if there is none."""
+def _find_first_time(
+    events: list[Event], kind: str, since: float | None, about: str = ""
+) -> float | None:
+    """Return when the first event of this kind happened, from `since` on; None if none did."""
     if since is None:
         return None
     for event in events:
@@ -207,23 +213,25 @@ def _first(events: list[Event], kind: str, since: float | None, about: str = "")
     return None
 
 
-def _start(events: list[Event], page: float | None, service: tuple[str, ...]) -> float | None:
-    """Seconds from the first start of the page's resources, before it was back, to the last."""
+def _measure_start(
+    events: list[Event], page: float | None, service: tuple[str, ...]
+) -> float | None:
+    """Return the seconds from the first start of the service's resources to the end of the last."""
     if page is None:
         return None
     begun, ended = [], []
     for name in service:
-        own = [event for event in events if event.about == name]
-        begin = _first(own, "starting", 0.0)
+        events_of_resource = [event for event in events if event.about == name]
+        begin = _find_first_time(events_of_resource, "starting", 0.0)
         if begin is not None and begin <= page:
             begun.append(begin)
-            end = _first(own, "started", begin)
+            end = _find_first_time(events_of_resource, "started", begin)
             if end is not None:
                 ended.append(end)
     return max(ended) - min(begun) if ended else None
 
 
-def _between(begin: float | None, end: float | None) -> float | None:
+def _subtract_times(begin: float | None, end: float | None) -> float | None:
     if begin is None or end is None:
         return None
     return end - begin

@@ -24,7 +24,7 @@ PACEMAKER = (
 DAEMONS = ("corosync", *PACEMAKER)
 #: The folders that `faults.disk_full` fills, and the name of the file system that it mounts over
 #: them.
-WRITTEN = ("/var/lib/pacemaker", "/var/lib/corosync", "/var/log")
+WRITTEN_FOLDERS = ("/var/lib/pacemaker", "/var/lib/corosync", "/var/log")
 FULL = "halab-full"
 #: The files that faults damage. The backup that a fault leaves beside such a file has this suffix.
 CONF = "/etc/corosync/corosync.conf"
@@ -34,8 +34,8 @@ BACKUP = ".before"
 #: dump core when another daemon was killed under it.
 CORES = "/var/lib/pacemaker/cores /var/lib/corosync"
 #: One command, because each one is a login. Only its last line decides the exit status.
-_TRACES = f"""pids=$(pidof {" ".join(DAEMONS)}); test -z "$pids" || kill -CONT $pids
-for dir in {" ".join(WRITTEN)}; do
+_REMOVE_TRACES = f"""pids=$(pidof {" ".join(DAEMONS)}); test -z "$pids" || kill -CONT $pids
+for dir in {" ".join(WRITTEN_FOLDERS)}; do
     while findmnt -n -o SOURCE $dir | grep -qx {FULL}; do umount -l $dir; done
 done
 tc qdisc del dev eth0 root netem 2>/dev/null
@@ -56,12 +56,12 @@ def repair_after(node: Node) -> Iterator[None]:
 
 
 def repair(node: Node) -> None:
-    """Bring the node up, undo what faults left on it, and have the cluster's daemons run.
+    """Bring a node up, remove what faults have left on it, and make the cluster's daemons run.
 
     Starts over if the node is fenced meanwhile. Raises DeadlinePassed if it stays broken."""
 
     def attempt() -> bool:
-        """All steps, from the beginning."""
+        """Do all steps from the beginning."""
         bring_up(node)
         _remove_traces(node)
         _ensure_daemons(node)
@@ -82,20 +82,20 @@ def bring_up(node: Node) -> None:
         node.resume()
     node.start()
 
-    def plugged() -> bool:
-        """Whether the cable is in, after plugging it in."""
+    def plug_in() -> bool:
+        """Plug the cable in, and tell whether that has worked."""
         with suppress(LabError):  # a node that was started just now has no cable yet
             node.lab.network.plug(node.name)
             return True
         return False
 
-    eventually(plugged, within="daemon", what=f"the cable of {node.name} is plugged in")
+    eventually(plug_in, within="daemon", what=f"the cable of {node.name} is plugged in")
     node.wait_for_ssh()
 
 
 def _remove_traces(node: Node) -> None:
     """Let stopped daemons continue, and undo what faults left on the node, if anything."""
-    node.check_output(_TRACES)
+    node.check_output(_REMOVE_TRACES)
 
 
 # -- the cluster's daemons -------------------------------------------------------------------------
@@ -107,21 +107,21 @@ def _ensure_daemons(node: Node) -> None:
     A node that boots gets the time to start them itself, and running daemons the time to find a DC.
     """
     with suppress(DeadlinePassed):
-        eventually(lambda: not _boots(node), within=30)
+        eventually(lambda: not _is_booting(node), within=30)
 
     def is_decided(problem: str) -> bool:
         """Tell whether waiting is over: the daemons are well, or nothing will start them."""
-        return not problem or _stays_down(node)
+        return not problem or _is_down_for_good(node)
 
     with suppress(DeadlinePassed):
-        if not eventually(lambda: daemon_problem(node), is_decided, within=10, every=0.2):
+        if not eventually(lambda: find_daemon_problem(node), is_decided, within=10, every=0.2):
             return
-    if daemon_problem(node):
+    if find_daemon_problem(node):
         restart(node)
 
 
-def reachable(lab: Lab) -> tuple[Node, ...]:
-    """The nodes that answer over SSH."""
+def list_reachable(lab: Lab) -> tuple[Node, ...]:
+    """Return the nodes that answer over SSH."""
     answers = lab.each(is_reachable)
     return tuple(node for node in lab if answers[node.name])
 
@@ -131,55 +131,55 @@ def is_reachable(node: Node) -> bool:
     return node.state == "running" and bool(node.has_address) and node.answers
 
 
-def healthy(lab: Lab, among: tuple[Node, ...] | None = None) -> list[Node]:
-    """The nodes on which all daemons of the cluster run, and none is paused."""
+def list_healthy(lab: Lab, among: tuple[Node, ...] | None = None) -> list[Node]:
+    """Return the nodes on which all daemons of the cluster run, and none is paused."""
 
     def is_healthy(node: Node) -> bool:
         with suppress(HalabError):
-            if node.state == "running" and not missing_daemons(node):
+            if node.state == "running" and not describe_missing_daemons(node):
                 return not node.run("pgrep --runstates T 'corosync|pacemaker'").ok
         return False
 
-    found = lab.each(is_healthy, among)
-    return [node for node in lab if found.get(node.name)]
+    is_healthy_by_name = lab.each(is_healthy, among)
+    return [node for node in lab if is_healthy_by_name.get(node.name)]
 
 
 def restart_if_down(node: Node) -> None:
     """Restart the cluster's daemons if they have ended and nothing will start them.
 
     pacemakerd stays down when it learns that its own node was fenced (exit status 100)."""
-    if node.state == "running" and not _boots(node) and _stays_down(node):
+    if node.state == "running" and not _is_booting(node) and _is_down_for_good(node):
         restart(node)
 
 
-def _boots(node: Node) -> bool:
+def _is_booting(node: Node) -> bool:
     state = node.run("systemctl is-system-running").stdout.strip()
     return state in ("initializing", "starting")  # systemctl(1)
 
 
-def _stays_down(node: Node) -> bool:
+def _is_down_for_good(node: Node) -> bool:
     """Tell whether the unit of corosync or pacemaker has ended, and systemd starts neither."""
     states = node.run("systemctl is-active corosync pacemaker").stdout.split()
     is_changing = any(state.endswith("activating") for state in states)
     return len(states) == 2 and states != ["active", "active"] and not is_changing
 
 
-def daemon_problem(node: Node) -> str:
-    """What is wrong with the cluster's daemons on a node; empty if nothing is."""
+def find_daemon_problem(node: Node) -> str:
+    """Say what is wrong with the cluster's daemons on a node; empty if nothing is."""
     try:
-        status_if_healthy(node)
+        require_healthy_status(node)
     except StudentError as error:
         return str(error.seen)
     return ""
 
 
-def status_if_healthy(node: Node) -> pacemaker.Status:
-    """The cluster's status from this node.
+def require_healthy_status(node: Node) -> pacemaker.Status:
+    """Return the cluster's status as this node sees it.
 
     Raises StudentError if its daemons do not all run, or see no DC."""
     expected = f"the cluster's daemons run on {node.name}, with a DC"
     fix = "systemctl status corosync pacemaker"
-    missing = missing_daemons(node)
+    missing = describe_missing_daemons(node)
     if missing:
         raise StudentError(expected, missing, fix)
     status = pacemaker.status(node)
@@ -188,13 +188,13 @@ def status_if_healthy(node: Node) -> pacemaker.Status:
     return status
 
 
-def missing_daemons(node: Node) -> str:
-    """Which of the cluster's daemons do not run on a node; empty if all run."""
-    answer = node.run(
+def describe_missing_daemons(node: Node) -> str:
+    """Say which of the cluster's daemons do not run on a node; empty if all run."""
+    words = node.run(
         "systemctl is-active corosync pacemaker; "
         """ps -e -o args= | awk '{ sub(".*/", "", $1); print $1 }'"""
     ).stdout.split()
-    units, running = answer[:2], answer[2:]
+    units, running = words[:2], words[2:]
     if len(units) < 2:
         return "systemd does not answer"
     if units != ["active", "active"]:
@@ -204,11 +204,11 @@ def missing_daemons(node: Node) -> str:
 
 
 def restart(node: Node) -> None:
-    """End what is left of the cluster on this node, with its resources, and start it again.
+    """Kill what is left of the cluster on a node, with its resources, and start it again.
 
-    pacemakerd waits for the others before it ends (TimeoutStopSec=30min), without them for ever, so
-    it is killed. All processes that it started are in its cgroup and end with it. The address
-    stays, so it is removed."""
+    An orderly stop could wait for the other nodes for 30 minutes. All that pacemaker has started is
+    in its cgroup, and ends with it. Only the virtual IP would stay, so we remove it.
+    """
     node.run(
         "systemctl stop --no-block pacemaker; "
         "systemctl kill --kill-whom=all --signal=KILL pacemaker corosync"
@@ -232,8 +232,8 @@ def remove_address(node: Node) -> None:
 # -- the CIB on the node's disk --------------------------------------------------------------------
 
 
-def cib_file_problem(node: Node) -> str:
-    """What is wrong with the CIB on the node's disk; empty if it is the one in force.
+def find_cib_file_problem(node: Node) -> str:
+    """Say what is wrong with the CIB on a node's disk; empty if it is the one in force.
 
     pacemaker-based reads the file before it replaces it. If somebody else changed the file, it
     leaves the file alone and does not write it again before a restart (lib/cib/cib_file.c). Only a
@@ -250,14 +250,13 @@ def cib_file_problem(node: Node) -> str:
 
 
 def repair_cib_file(node: Node) -> None:
-    """Let a node whose pacemaker no longer writes its CIB fetch it from the others.
+    """Let a node fetch the CIB from the others, if its pacemaker no longer writes the file.
 
-    For one node at a time.
-
-    A node that is about to write the file is left alone. Without a cluster there, nothing happens:
-    whoever verifies the cluster afterwards reports the problem."""
+    Call it for one node at a time. It does nothing if the node is just about to write the file, or
+    runs no pacemaker.
+    """
     with suppress(HalabError):
-        if stays(lambda: cib_file_problem(node), samples=5):
+        if stays(lambda: find_cib_file_problem(node), samples=5):
             _fetch_cib(node)
 
 
@@ -269,7 +268,7 @@ def _fetch_cib(node: Node) -> None:
         timeout=120,
     )
     eventually(
-        lambda: not cib_file_problem(node),
+        lambda: not find_cib_file_problem(node),
         within="election",
         every=0.5,
         retry=(StudentError,),

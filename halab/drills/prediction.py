@@ -16,7 +16,7 @@ from halab.drills import prediction_rules
 from halab.host.broker import Client
 from halab.lab.lab import get_current_lab
 
-_NAMED = "write each answer as NAME=VALUE, with the names that the question gives"
+_HOW_TO_ANSWER = "write each answer as NAME=VALUE, with the names that the question gives"
 #: How people write True and False.
 YES_AND_NO = {"yes": True, "true": True, "no": False, "false": False}
 
@@ -45,10 +45,10 @@ class Prediction:
     def __init__(self, *unnamed: object, **said: object) -> None:
         if unnamed:
             values = ", ".join(map(repr, unnamed))
-            raise UsageError(f"{values} lacks the name of its question", fix=_NAMED)
+            raise UsageError(f"{values} lacks the name of its question", fix=_HOW_TO_ANSWER)
         if not said:
-            raise UsageError("a prediction without answers predicts nothing", fix=_NAMED)
-        self.said = {name: _meant(value) for name, value in said.items()}
+            raise UsageError("a prediction without answers predicts nothing", fix=_HOW_TO_ANSWER)
+        self.said = {name: _parse_answer(value) for name, value in said.items()}
         for name, value in self.said.items():
             if _is_time(name) and not (isinstance(value, (int, float)) and value >= 0):
                 raise UsageError(f"{name}={value!r} is not a number of seconds")
@@ -56,7 +56,9 @@ class Prediction:
     def __repr__(self) -> str:
         answers = []
         for name, value in self.said.items():
-            answers.append(f"{_words(name)} {_text(name, value).removeprefix('within ')}")
+            answers.append(
+                f"{_spell_question(name)} {_format_value(name, value).removeprefix('within ')}"
+            )
         return f"predicted: {'; '.join(answers)}"
 
     def against(self, **seen: object) -> Comparison:
@@ -69,7 +71,7 @@ class Prediction:
                 f"the cell compares {', '.join(seen) or 'nothing'}",
                 fix="predict again with the names in the cell, then run the cells after it",
             )
-        lines = {name: _compared(name, self.said[name], value) for name, value in seen.items()}
+        lines = {name: _compare(name, self.said[name], value) for name, value in seen.items()}
         return Comparison(lines)
 
 
@@ -89,24 +91,27 @@ class Comparison:
         lines = []
         for name, (right, text) in self.lines.items():
             mark = "✔" if right else "✘"
-            lines.append(f"{mark} {_words(name)}: {text}")
+            lines.append(f"{mark} {_spell_question(name)}: {text}")
         return "\n".join(lines)
 
 
-def _compared(name: str, said: object, seen: object) -> tuple[bool, str]:
-    """Whether an answer was right, and the verdict in words."""
+def _compare(name: str, predicted: object, measured: object) -> tuple[bool, str]:
+    """Return whether an answer was right, and a sentence that says so."""
     if not _is_time(name):
-        if prediction_rules.is_same_answer(said, seen):
-            return True, f"{_text(name, seen)}, as you predicted"
-        return False, f"you predicted {_text(name, said)}, it was {_text(name, seen)}"
-    assert isinstance(said, (int, float))
-    if not isinstance(seen, (int, float)):
-        return False, f"you predicted {_text(name, said)}, it did not happen"
-    return prediction_rules.judge_bound(said, seen)
+        if prediction_rules.is_same_answer(predicted, measured):
+            return True, f"{_format_value(name, measured)}, as you predicted"
+        return (
+            False,
+            f"you predicted {_format_value(name, predicted)}, it was {_format_value(name, measured)}",
+        )
+    assert isinstance(predicted, (int, float))
+    if not isinstance(measured, (int, float)):
+        return False, f"you predicted {_format_value(name, predicted)}, it did not happen"
+    return prediction_rules.judge_bound(predicted, measured)
 
 
-def _meant(value: object) -> object:
-    """What an answer means: `"yes"` is True, and `"2"` is 2."""
+def _parse_answer(value: object) -> object:
+    """Return the value that an answer means: `"yes"` is True, and `"2"` is 2."""
     if not isinstance(value, str):
         return value
     text = value.strip()
@@ -119,11 +124,11 @@ def _is_time(name: str) -> bool:
     return name.startswith("seconds")
 
 
-def _words(name: str) -> str:
+def _spell_question(name: str) -> str:
     return name.replace("_", " ")
 
 
-def _text(name: str, value: object) -> str:
+def _format_value(name: str, value: object) -> str:
     if _is_time(name):
         return f"within {value:g}"
     if isinstance(value, bool):

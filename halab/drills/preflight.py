@@ -10,7 +10,7 @@ from halab.drills import drill_repair
 from halab.drills.client import ClientOptions
 from halab.drills.command_client import CommandClient
 from halab.drills.faults import catalogue, processes
-from halab.drills.heal import quorate_node
+from halab.drills.heal import find_quorate_node
 from halab.drills.measure import SERVICE
 from halab.drills.service import Service, find_service
 from halab.drills.target import Target
@@ -37,7 +37,7 @@ def prepare_service(
     process_names: Sequence[str] = (),
 ) -> Service:
     """Return the service that these faults will hit. Raises UsageError to refuse the drill."""
-    member = quorate_node(lab)
+    member = find_quorate_node(lab)
     _refuse_unfinished_work(member)
     service = find_service(member, resources, client, process_names)
     is_the_courses = service.address == lab.virtual_ip and set(service.resources) <= set(SERVICE)

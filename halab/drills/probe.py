@@ -83,7 +83,7 @@ class Probe:
         self._observer = Observer(lab, address=self.address) if holders else None
         self._stop = threading.Event()
         self._lock = threading.Lock()
-        self._thread = threading.Thread(target=self._request, daemon=True)
+        self._thread = threading.Thread(target=self._request_until_stopped, daemon=True)
 
     def __repr__(self) -> str:
         servers = " then ".join(self.history.servers)
@@ -183,7 +183,7 @@ class Probe:
         Raises UsageError without `holders=True`."""
         return self.history.doubles
 
-    def _request(self) -> None:
+    def _request_until_stopped(self) -> None:
         if isinstance(self._client, CommandClient):
             while not self._stop.wait(max(self.every, COMMAND_PAUSE)):
                 self._sample()

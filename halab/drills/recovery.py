@@ -70,7 +70,7 @@ def recover(
     undo_on_nodes()
 
     members = _select_nodes(lab, baseline.members)
-    healthy = node_repair.healthy(lab)
+    healthy = node_repair.list_healthy(lab)
     stopped_members = [node.name for node in members if node not in healthy]
     broken = _select_nodes(lab, [*baseline.damaged, *stopped_members])
     try:

@@ -10,7 +10,7 @@ from halab.drills import drill, drill_repair, placement, verdict
 from halab.drills.drill import DrillResult
 from halab.drills.drill_undo import record_drill
 from halab.drills.faults.catalogue import Breaks
-from halab.drills.heal import quorate_node
+from halab.drills.heal import find_quorate_node
 from halab.drills.service import Service
 from halab.drills.side_effects import SideEffectReader
 from halab.drills.verdict import Verdict
@@ -46,7 +46,7 @@ class Rehearsal:
 
     def drill_each_node(self, faults: Sequence[str]) -> Iterator[Round]:
         """Give a round for each fault on each node."""
-        member = quorate_node(self._lab)
+        member = find_quorate_node(self._lab)
         for node in self._lab:
             if exclusion := placement.find_exclusion(member, self._service, node.name):
                 reason = f"the service is kept from {node.name} by {exclusion}"
@@ -78,7 +78,7 @@ class Rehearsal:
                     result = drill.run_on_holder(lab, fault, service, limit=self._limit)
             if result:
                 self._problem_left = result.problem_left
-                drill_repair.wait_for_actions(quorate_node(lab))  # our preference has gone
+                drill_repair.wait_for_actions(find_quorate_node(lab))  # our preference has gone
                 return Round(fault, result.measurement.victim, result.verdict, result)
             drill_repair.bring_nodes_back(lab, None)
             self._problem_left = drill.repair_service(lab, service, home=home)

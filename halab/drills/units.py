@@ -39,8 +39,8 @@ def start(node: Node) -> None:
     node.check_output(START, timeout=90)
 
 
-def why_down(node: Node) -> str:
-    """Why a daemon of the cluster does not run on a node, as systemd tells; empty if all run."""
+def explain_why_down(node: Node) -> str:
+    """Say why a daemon of the cluster does not run on a node; empty if all run."""
     properties = "LoadState,ActiveState,SubState,UnitFileState,ControlPID"
     for unit in ("corosync", "pacemaker"):
         lines = node.run(f"systemctl show --property={properties} %s", unit).stdout.splitlines()
@@ -52,15 +52,17 @@ def why_down(node: Node) -> str:
         waits_for = node.run("ps -o args= -p %s", state.get("ControlPID")).stdout.strip()
         if waits_for:
             return f"{unit}.service waits for `{waits_for}`"
-        said = _journal(node, unit, "warning")[:1] or _journal(node, unit, "debug")[-1:]
-        if said:
-            return f"{unit}.service is {state.get('ActiveState')}: {said[0]}"
+        lines_of_log = (
+            _read_journal(node, unit, "warning")[:1] or _read_journal(node, unit, "debug")[-1:]
+        )
+        if lines_of_log:
+            return f"{unit}.service is {state.get('ActiveState')}: {lines_of_log[0]}"
         return f"{unit}.service is {state.get('UnitFileState')}"
     return ""
 
 
-def _journal(node: Node, unit: str, priority: str) -> list[str]:
-    """What was said about a unit, with this priority or a higher one, since the node booted.
+def _read_journal(node: Node, unit: str, priority: str) -> list[str]:
+    """Return a unit's log since the node's boot, from this priority upwards.
 
     Containers share the machine's boot, so the age of the first process tells when that was.
     """

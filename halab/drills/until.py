@@ -74,7 +74,7 @@ def runs(lab: Lab, resource: str) -> str:
 
     The DeadlinePassed says what failed."""
     try:
-        return _name(
+        return _wait_for_name(
             lambda: lab.where(resource),
             lambda name: name is not None,
             within="resource",
@@ -103,11 +103,11 @@ def gone(node: Node, *names: str) -> list[str]:
 
 def held(lab: Lab, *, by: Node | None = None, other_than: Node | None = None) -> str:
     """Wait until one node holds the virtual IP, as an observer outside sees it; return its name."""
-    return _name(
+    return _wait_for_name(
         lab.holder,
-        _matches(by, other_than),
+        _make_name_test(by, other_than),
         within="failover",
-        what=f"one node holds {lab.virtual_ip}{_words(by, other_than)}",
+        what=f"one node holds {lab.virtual_ip}{_describe_wanted_node(by, other_than)}",
     )
 
 
@@ -116,11 +116,11 @@ def served(probe: Probe, *, by: Node | None = None, other_than: Node | None = No
 
     Returns the name of the node that served it."""
     begun = probe.clock
-    return _name(
+    return _wait_for_name(
         lambda: probe.since(begun),
-        _matches(by, other_than),
+        _make_name_test(by, other_than),
         within="failover",
-        what=f"a page at {probe.url}{_words(by, other_than)}",
+        what=f"a page at {probe.url}{_describe_wanted_node(by, other_than)}",
     )
 
 
@@ -168,11 +168,11 @@ def fenced(node: Node, target: Node, since: float = 0) -> fencing.Event:
 
     def successes() -> list[fencing.Event]:
         """The events that fenced the target."""
-        found = []
+        events_of_target = []
         for event in fencing.read_history(node, since):
             if event.target == target.name and event.status == "success":
-                found.append(event)
-        return found
+                events_of_target.append(event)
+        return events_of_target
 
     events = eventually(successes, within="failover", what=f"{target.name} is fenced", retry=RETRY)
     return events[0]
@@ -201,7 +201,7 @@ def process(node: Node, program: str) -> bool:
     )
 
 
-def _name(
+def _wait_for_name(
     find: Callable[[], str | None],
     matches: Callable[[str | None], bool],
     *,
@@ -214,8 +214,8 @@ def _name(
     return name
 
 
-def _matches(by: Node | None, other_than: Node | None) -> Callable[[str | None], bool]:
-    """Whether a name is one of a node, of `by` if that is given, and not of `other_than`."""
+def _make_name_test(by: Node | None, other_than: Node | None) -> Callable[[str | None], bool]:
+    """Return a test that accepts the name of `by`, or of any node but `other_than`."""
 
     def matches(name: str | None) -> bool:
         if name is None or (other_than and name == other_than.name):
@@ -225,7 +225,7 @@ def _matches(by: Node | None, other_than: Node | None) -> Callable[[str | None],
     return matches
 
 
-def _words(by: Node | None, other_than: Node | None) -> str:
+def _describe_wanted_node(by: Node | None, other_than: Node | None) -> str:
     if by:
         return f", {by.name}"
     return f", other than {other_than.name}" if other_than else ""

@@ -14,7 +14,7 @@ from pydantic import BaseModel, ValidationError
 from halab.cluster import cib_edits, pacemaker
 from halab.cluster.pacemaker import Element
 from halab.core.errors import HalabError
-from halab.drills.node_repair import healthy, reachable
+from halab.drills.node_repair import list_healthy, list_reachable
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -72,7 +72,7 @@ def record_cell(
     configuration comes back later. Use that only in a section without an exercise, because halab
     restores it as soon as an exercise's cell runs.
     """
-    notes, members = read(lab), healthy(lab)
+    notes, members = read(lab), list_healthy(lab)
     if not members:  # there is no cluster to bring back
         yield
         return
@@ -91,7 +91,7 @@ def record_cell(
         yield
     finally:
         with suppress(HalabError):
-            note.after = _read_state(lab, (healthy(lab) or members)[0], units)
+            note.after = _read_state(lab, (list_healthy(lab) or members)[0], units)
             write(lab, [*notes, note])
 
 
@@ -115,7 +115,7 @@ def drop_configurations(lab: Lab, notes: list[ExperimentNote]) -> None:
 def read(lab: Lab) -> list[ExperimentNote]:
     """Return the notes of the newest copy. A node that was off has missed the later ones."""
     copies = [NodeCopy(written=0, notes=[])]
-    for text in lab.each(lambda node: node.run(f"cat {PATH}").stdout, reachable(lab)).values():
+    for text in lab.each(lambda node: node.run(f"cat {PATH}").stdout, list_reachable(lab)).values():
         with suppress(ValidationError):
             copies.append(NodeCopy.model_validate_json(text))
     return max(copies, key=lambda copy: copy.written).notes
@@ -127,7 +127,7 @@ def write(lab: Lab, notes: list[ExperimentNote]) -> None:
     An empty list is written, too, or the old copy of a returning node would be the newest.
     """
     text = NodeCopy(written=time.time(), notes=notes).model_dump_json().encode()
-    lab.each(lambda node: node.put(text, PATH, mode=0o600), reachable(lab))
+    lab.each(lambda node: node.put(text, PATH, mode=0o600), list_reachable(lab))
 
 
 def ask_systemd(node: Node, query: str) -> str:
@@ -139,6 +139,7 @@ def _read_state(lab: Lab, member: Node, with_units: bool) -> ClusterState:
     state = ClusterState(configuration=etree.tostring(cib_edits.read(member)).decode())
     if with_units:
         state.units = lab.each(
-            lambda node: {query: ask_systemd(node, query) for query in UNIT_QUERIES}, reachable(lab)
+            lambda node: {query: ask_systemd(node, query) for query in UNIT_QUERIES},
+            list_reachable(lab),
         )
     return state

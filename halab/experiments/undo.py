@@ -55,7 +55,9 @@ def undo_experiments(lab: Lab, *, any_chapter: bool = False) -> None:
     if all(node.state == "shut off" for node in lab):
         lab.each(node_repair.bring_up)
         announce("switched all nodes on")
-    if reachable := notes.reachable(lab):  # a kernel that dies during a move leaves its constraint
+    if reachable := notes.list_reachable(
+        lab
+    ):  # a kernel that dies during a move leaves its constraint
         reachable[0].run(f"grep -qs halab-experiment {pacemaker.SAVED} && {RELEASE}")
     cell_notes = notes.read(lab)
     chapter = "" if any_chapter else exercises.this_kernel.chapter
@@ -80,7 +82,7 @@ def undo_experiments(lab: Lab, *, any_chapter: bool = False) -> None:
     except HalabError:
         # Something else is broken, which must not block every later cell. But the notes may have
         # the only copy of a student's object, so they go only after that is back.
-        if members := notes.healthy(lab):
+        if members := notes.list_healthy(lab):
             _undo_configuration(members[0], cell_notes)
             # The cell that tidies may only have been too slow, so the next one tries once more.
             gets_another_try = any_chapter and not first.undo_failed
@@ -97,7 +99,7 @@ def restore_saved_configuration(lab: Lab) -> None:
             return
     except HalabError:  # the notes are out of reach, and the exercise may be the repair
         return
-    members = notes.healthy(lab)
+    members = notes.list_healthy(lab)
     if not members:
         print("halab cannot put your configuration back yet, because no node runs pacemaker.")
         return

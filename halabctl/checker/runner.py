@@ -263,7 +263,7 @@ def _build_environment() -> dict[str, str]:
         settings[name] = os.environ[name]
     return settings | {
         # Whoever asks for the checks holds the lab, even a notebook that asks through the broker.
-        lab_lock.TURN: str(lab_lock.name_file(load().paths)),
+        lab_lock.HOLDS_LAB: str(lab_lock.get_holder_file(load().paths)),
         "HALAB_TIMEOUT_SCALE": str(seconds(CHECK_WAITS)),
         "PATH": PATH,
         "LC_ALL": "C.UTF-8",

@@ -93,7 +93,9 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
 
 def _resume_inside(host: Host) -> int:
     """Boot the nodes of a stopped lab, and take back a drill's faults. Returns the exit code."""
-    is_due = saved_clusters.stopped_mark(host.paths).exists() or lab_lock.leftover(host.paths)
+    is_due = saved_clusters.stopped_mark(host.paths).exists() or lab_lock.find_killed_drill(
+        host.paths
+    )
     return run_inside(host, "up", "--empty") if is_due else 0
 
 
@@ -114,8 +116,10 @@ def status(as_json: bool) -> int:
             return run_inside(lab.host, *sys.argv[1:])
     facts = lab.status()
     facts["run"] = facts["running"] and saved_clusters.is_run_in_progress(lab.settings.paths)
-    facts["command"] = (lab_lock.holder(lab.settings.paths) or "a command") if facts["run"] else ""
-    facts["faults_of"] = lab_lock.leftover(lab.settings.paths)
+    facts["command"] = (
+        (lab_lock.read_holder(lab.settings.paths) or "a command") if facts["run"] else ""
+    )
+    facts["faults_of"] = lab_lock.find_killed_drill(lab.settings.paths)
     facts |= _read_disk_status(lab, running=facts["running"])
     if as_json:
         click.echo(json.dumps(facts, indent=1))

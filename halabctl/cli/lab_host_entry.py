@@ -89,7 +89,7 @@ def _interrupt(number: int, frame: object) -> NoReturn:
     # poll(2) reports a stdout or stderr that has hung up. A failed write would end a repair.
     for stream, _ in streams.poll(0):
         os.dup2(os.open(os.devnull, os.O_WRONLY), stream)
-    lab_lock.ending()
+    lab_lock.withdraw_name()
     raise KeyboardInterrupt
 
 
@@ -479,4 +479,4 @@ def hold_lab(lab: Lab, command: str = "`halab run`", *, reentrant: bool = False)
 def refuse_if_lab_is_held(paths: LabPaths) -> None:
     """Raise UsageError while a command holds the lab, even a run that is busy elsewhere."""
     if saved_clusters.is_run_in_progress(paths):
-        raise lab_lock.refusal(lab_lock.holder(paths) or "`halab run`")
+        raise lab_lock.make_refusal(lab_lock.read_holder(paths) or "`halab run`")

@@ -53,7 +53,7 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
     if not resumed.recorded:
         with suppress(FileNotFoundError):
             FenceDevice(lab).start(lab.nodes[0].get(fencing.KEY))
-    lab_lock.catch_up(lab)
+    lab_lock.undo_killed_drill(lab)
     progress_events.publish(
         progress_events.Step("now", "waiting for pacemaker to start the resources")
     )

@@ -13,7 +13,7 @@ from halab.core.plain_values import listed
 from halab.core.template import render
 from halab.drills.drill import is_fencing_enabled
 from halab.drills.faults.catalogue import FAULTS
-from halab.drills.heal import quorate_node
+from halab.drills.heal import find_quorate_node
 from halab.drills.rehearsal import Round
 from halab.drills.service import Service
 from halab.drills.verdict import SIGNS
@@ -169,7 +169,7 @@ def write_files(report: DrillReport, folder: Path) -> None:
 def _read_settings(lab: Lab, service: Service) -> dict[str, str]:
     """Return the settings of the lab and the cluster that shape the measured times."""
     token, consensus = read_effective_timeouts(lab)
-    cib = pacemaker.cib(quorate_node(lab))
+    cib = pacemaker.cib(find_quorate_node(lab))
     settings = {
         "corosync's token": f"{token:g} s",
         "corosync's consensus": f"{consensus:g} s",

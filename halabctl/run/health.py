@@ -4,7 +4,7 @@ from halab.cluster import pacemaker
 from halab.core.errors import HalabError
 from halab.core.timeouts import eventually
 from halab.course import chapters, prerequisites
-from halab.drills.node_repair import CORES, cib_file_problem
+from halab.drills.node_repair import CORES, find_cib_file_problem
 from halab.grading import settled
 from halab.grading.expect import describe
 lazy from halab.lab.lab import Lab
@@ -63,6 +63,6 @@ def _find_pacemaker_problems(node: Node) -> list[str]:
     problems += [f"{name} is unmanaged" for name in status.unmanaged]
     problems += [f"{name} runs nowhere" for name, places in status.resources.items() if not places]
     # pacemaker writes its file a moment after a change, and a snapshot has only the file.
-    if problem := cib_file_problem(node):
+    if problem := find_cib_file_problem(node):
         problems.append(problem)
     return problems

@@ -17,7 +17,7 @@ from halab.core.errors import LabError, MachineLacks, UsageError
 from halab.core.timeouts import eventually
 from halab.desk import magics
 from halab.drills import drill, faults, until
-from halab.drills.heal import heal, problems
+from halab.drills.heal import heal, list_problems
 from halab.drills.probe import Probe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -284,7 +284,7 @@ def test_heal_repairs_standby_a_cut_network_and_a_node_without_power(live: Live)
     with lab.network.dropping(([second.name], [])):
         third.power_off()
         heal(lab)
-        assert list(problems(lab)) == []
+        assert list(list_problems(lab)) == []
         assert [corosync.joined(node) for node in lab] == [[1, 2, 3]] * 3
 
 
@@ -293,7 +293,7 @@ def test_a_core_file_is_named_as_wrong(live: Live) -> None:
     node = live.lab.nodes[2]
     node.put("", "/var/lib/pacemaker/cores/core.1")
     try:
-        assert list(problems(live.lab)) == [f"{node.name}: /var/lib/pacemaker/cores/core.1"]
+        assert list(list_problems(live.lab)) == [f"{node.name}: /var/lib/pacemaker/cores/core.1"]
     finally:
         node.check_output("rm /var/lib/pacemaker/cores/core.1")
 

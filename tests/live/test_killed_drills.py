@@ -15,7 +15,7 @@ import pytest
 
 from halab.core.timeouts import eventually
 from halab.drills import drill_notes
-from halab.drills.heal import problems
+from halab.drills.heal import list_problems
 from halab.host import packet_filter, saved_clusters
 from tests.live.livelab import Live, finish, labs
 
@@ -37,7 +37,7 @@ def students_ban(live: Live) -> Iterator[None]:
     yield
     assert not saved_clusters.drill_note_file(live.settings.paths).exists()
     assert not tables(live)
-    eventually(lambda: not live.within(lambda: list(problems(live.lab))), within=20, every=1)
+    eventually(lambda: not live.within(lambda: list(list_problems(live.lab))), within=20, every=1)
     assert ssh(live, "crm configure show | grep -Eo '(cli|students)-[^ ]*'").stdout.split() == [BAN]
 
 

@@ -184,7 +184,7 @@ def _restarted(lab: Lab, change: str) -> Iterator[None]:
         stop_in_turn(lab, "pacemaker corosync")
         everywhere(lab, f"{command}; systemctl start corosync pacemaker")
         eventually(
-            lambda: list(heal.problems(lab)),
+            lambda: list(heal.list_problems(lab)),
             lambda found: not found,
             within="election",
             every=1,

@@ -59,7 +59,7 @@ def preferred(node: Node, resource: str) -> Iterator[None]:
 
 @contextmanager
 def undone_with_quorum(node: Node, command: str, *args: object) -> Iterator[None]:
-    """As `halab.drills.drill_notes.undone_by`, but the block may have cost the node its quorum."""
+    """Run a command after the block, even after a kill, on any node that has quorum then."""
     with record_undo(node, command, *args):
         try:
             yield

@@ -9,7 +9,7 @@ from halab.drills.node_repair import (
     BACKUP,
     CONF,
     FULL,
-    WRITTEN,
+    WRITTEN_FOLDERS,
     repair_after,
     repair_cib_file,
 )
@@ -31,7 +31,7 @@ def disk_full(node: Node) -> Iterator[None]:
     The node's own disk is the machine's, so small full file systems with the same content are
     mounted there."""
     with repair_after(node):
-        for folder in WRITTEN:
+        for folder in WRITTEN_FOLDERS:
             node.check_output(FILL, folder, FULL)
         yield
 

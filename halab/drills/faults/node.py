@@ -28,7 +28,7 @@ def power_cut(node: Node) -> Iterator[None]:
 @contextmanager
 def paused(node: Node, daemon: str | None = None) -> Iterator[None]:
     """Suspend the whole node (its clock stops), or stop one daemon with SIGSTOP (signal(7))."""
-    pids = _pids(node, daemon) if daemon else ""
+    pids = _find_pids(node, daemon) if daemon else ""
     with repair_after(node):
         if pids:
             node.check_output(f"kill -STOP {pids}")
@@ -40,7 +40,7 @@ def paused(node: Node, daemon: str | None = None) -> Iterator[None]:
 @contextmanager
 def killed(node: Node, daemon: str) -> Iterator[None]:
     """Kill a daemon with SIGKILL: it cannot catch the signal, and so tells nobody."""
-    pids = _pids(node, daemon)
+    pids = _find_pids(node, daemon)
     with repair_after(node):
         node.check_output(f"kill -KILL {pids}")
         yield
@@ -54,14 +54,14 @@ def stopped(node: Node) -> Iterator[None]:
         yield
 
 
-def _pids(node: Node, daemon: str) -> str:
-    """The process ids of a daemon, separated by spaces.
+def _find_pids(node: Node, daemon: str) -> str:
+    """Return the process ids of a daemon, separated by spaces.
 
     Raises UsageError for an unknown daemon, LabError if the daemon does not run."""
     known = (*DAEMONS, "apache2")
     if daemon not in known:
         raise make_unknown_name_error("daemon", daemon, known)
-    found = node.run("pidof %s", daemon).stdout.split()
-    if not found:
+    pids = node.run("pidof %s", daemon).stdout.split()
+    if not pids:
         raise LabError(f"{daemon} does not run on {node.name}", fix="halab status")
-    return " ".join(found)
+    return " ".join(pids)

@@ -19,7 +19,7 @@ def refuse(settings, monkeypatch):
     """Return the error of a drill on a cluster with this status and these constraints."""
 
     def start(crm_mon="", constraints="", **options):
-        monkeypatch.setattr(preflight, "quorate_node", lambda lab: lab.nodes[0])
+        monkeypatch.setattr(preflight, "find_quorate_node", lambda lab: lab.nodes[0])
         monkeypatch.setattr(pacemaker, "status", lambda _: pacemaker.parse_status(crm_mon))
         monkeypatch.setattr(pacemaker, "cib", lambda _: make_cib(constraints))
         monkeypatch.setattr(drill, "record_drill", lambda *_: pytest.fail("the drill has begun"))

@@ -87,9 +87,9 @@ def test_a_page_that_never_came_leaves_the_recovery_open() -> None:
 
 def test_the_gap_is_the_longest_outage_of_the_fault() -> None:
     outages = [Outage(0, 0.5), Outage(1, 4), Outage(5, 6), Outage(9, 20)]
-    assert measure.gap(outages, 1, 8) == 3
-    assert measure.gap(outages, 0.4, 0.8) == 0.5
-    assert measure.gap([], 0, 9) == 0
+    assert measure.find_longest_outage(outages, 1, 8) == 3
+    assert measure.find_longest_outage(outages, 0.4, 0.8) == 0.5
+    assert measure.find_longest_outage([], 0, 9) == 0
 
 
 def recorded(*answers: tuple[float, str | None], elsewhere: bool = True) -> History:
@@ -99,10 +99,10 @@ def recorded(*answers: tuple[float, str | None], elsewhere: bool = True) -> Hist
 
 def test_the_page_of_another_node_or_the_end_of_the_outage() -> None:
     answers = ((0, VICTIM), (1, None), (2, VICTIM), (3, A))
-    assert measure.page_back(recorded(*answers)) == 3.01
-    assert measure.page_back(recorded(*answers, elsewhere=False)) == 2.01
-    assert measure.page_back(recorded((0, VICTIM))) is None
-    assert measure.page_back(recorded((0, VICTIM), elsewhere=False)) is None
+    assert measure.find_return_of_page(recorded(*answers)) == 3.01
+    assert measure.find_return_of_page(recorded(*answers, elsewhere=False)) == 2.01
+    assert measure.find_return_of_page(recorded((0, VICTIM))) is None
+    assert measure.find_return_of_page(recorded((0, VICTIM), elsewhere=False)) is None
 
 
 def test_a_history_is_explained_by_its_events_and_stays_as_it_is() -> None:

@@ -34,8 +34,8 @@ def done(lab, monkeypatch):
     """What halab does to a lab in which no node runs pacemaker."""
     found = []
     monkeypatch.setattr(Node, "run", lambda node, *words: found.append(quote(*words)))
-    monkeypatch.setattr(node_repair, "reachable", lambda lab: ())
-    monkeypatch.setattr(node_repair, "healthy", lambda *_: [])
+    monkeypatch.setattr(node_repair, "list_reachable", lambda lab: ())
+    monkeypatch.setattr(node_repair, "list_healthy", lambda *_: [])
     monkeypatch.setattr(node_repair, "repair", lambda node: found.append(f"repair {node.name}"))
     monkeypatch.setattr(packet_filter, "list_tables", lambda host: ["halab_fault_partition"])
     monkeypatch.setattr(lab.host, "run", lambda *words: found.append(quote(*words)))
@@ -43,7 +43,7 @@ def done(lab, monkeypatch):
 
 
 def as_another_command():
-    del os.environ[lab_lock.TURN]
+    del os.environ[lab_lock.HOLDS_LAB]
 
 
 def killed_drill(lab):
@@ -65,7 +65,7 @@ def test_a_second_command_names_the_first(lab):
         with pytest.raises(UsageError, match="`halab drill` is already"), lock_lab(lab, "a reset"):
             pass
     with lock_lab(lab, "a reset"):
-        assert lab_lock.holder(lab.settings.paths) == "a reset"
+        assert lab_lock.read_holder(lab.settings.paths) == "a reset"
 
 
 def test_a_run_may_contain_a_check_but_no_run(lab):
@@ -95,13 +95,13 @@ def test_a_command_waits_for_one_that_was_told_to_end(lab, capsys):
 
 def test_the_next_command_takes_back_only_what_a_killed_drill_owes(lab, done, monkeypatch, capsys):
     killed_drill(lab)
-    assert lab_lock.leftover(lab.settings.paths) == "a drill"
+    assert lab_lock.find_killed_drill(lab.settings.paths) == "a drill"
     tables = ["halab_fault_partition", "halab_fault_1234"]
     monkeypatch.setattr(packet_filter, "list_tables", lambda host: tables)
-    lab_lock.catch_up(lab)
+    lab_lock.undo_killed_drill(lab)
     assert done == ["nft delete table netdev halab_fault_1234", "repair pacemaker02", "unban 'a b'"]
     assert "a drill did not end in order" in capsys.readouterr().err
-    assert not lab_lock.leftover(lab.settings.paths)
+    assert not lab_lock.find_killed_drill(lab.settings.paths)
 
 
 def test_a_drill_in_progress_keeps_its_fault(lab, done):
@@ -110,9 +110,9 @@ def test_a_drill_in_progress_keeps_its_fault(lab, done):
         drill_undo.record_drill(lab, "a drill"),
         undone_by(lab[1], "unban"),
     ):
-        lab_lock.catch_up(lab)
+        lab_lock.undo_killed_drill(lab)
         as_another_command()
-        lab_lock.catch_up(lab)
+        lab_lock.undo_killed_drill(lab)
         assert not done
     assert done == ["unban"] and not drill_notes.read(lab.settings.paths)
 
@@ -120,8 +120,8 @@ def test_a_drill_in_progress_keeps_its_fault(lab, done):
 def test_a_stopped_cluster_keeps_its_note(lab, done):
     killed_drill(lab)
     saved_clusters.stopped_mark(lab.settings.paths).touch()
-    lab_lock.catch_up(lab)
-    assert not done and lab_lock.leftover(lab.settings.paths)
+    lab_lock.undo_killed_drill(lab)
+    assert not done and lab_lock.find_killed_drill(lab.settings.paths)
 
 
 def test_a_cluster_that_does_not_recover_blocks_no_command(lab, monkeypatch, capsys):
@@ -132,7 +132,7 @@ def test_a_cluster_that_does_not_recover_blocks_no_command(lab, monkeypatch, cap
     monkeypatch.setattr(lab_lock, "undo_drill", fail)
     with lock_lab(lab, "a reset"):
         assert "has not recovered: a node stays off" in capsys.readouterr().err
-    assert not lab_lock.leftover(lab.settings.paths)
+    assert not lab_lock.find_killed_drill(lab.settings.paths)
 
 
 def test_a_repair_may_print_after_its_terminal_has_closed(tmp_path):
@@ -162,7 +162,7 @@ def test_root_acts_only_on_the_names_of_nodes_in_a_note(lab, done):
     write_record(
         saved_clusters.drill_note_file(lab.settings.paths), DrillNote(by="a check", owed=owed)
     )
-    lab_lock.catch_up(lab)
+    lab_lock.undo_killed_drill(lab)
     assert [one for one in done if "tc " in one] == ["tc qdisc del dev pacemaker02 root netem"]
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from halab.drills.units import why_down
+from halab.drills.units import explain_why_down
 
 ACTIVE = "ActiveState=active"
 
@@ -43,4 +43,4 @@ def node(states: dict[str, str], waits_for: str = "", journal: str = "") -> Any:
 )
 def test_the_first_cause_is_named(state: str, waits_for: str, journal: str, reason: str) -> None:
     states = {"corosync": state, "pacemaker": ACTIVE}
-    assert why_down(node(states, waits_for, journal)) == reason
+    assert explain_why_down(node(states, waits_for, journal)) == reason

@@ -37,13 +37,13 @@ class Cluster:
         self.lab.node.return_value = self.nodes[0]
         self.repair = Mock(return_value=())
         monkeypatch.setattr(exercises.this_kernel, "chapter", "07-fencing")
-        monkeypatch.setattr(notes, "reachable", lambda _: self.nodes)
-        monkeypatch.setattr(notes, "healthy", lambda _: self.nodes)
+        monkeypatch.setattr(notes, "list_reachable", lambda _: self.nodes)
+        monkeypatch.setattr(notes, "list_healthy", lambda _: self.nodes)
         monkeypatch.setattr(recovery, "_bring_up_nodes", self.repair)
         monkeypatch.setattr(recovery, "_select_nodes", lambda _, names: self.nodes[: len(names)])
         monkeypatch.setattr(recovery, "_wait_until_online", Mock())
         monkeypatch.setattr(recovery, "wait_until_at_rest", Mock())
-        monkeypatch.setattr(node_repair, "healthy", lambda _: self.nodes)
+        monkeypatch.setattr(node_repair, "list_healthy", lambda _: self.nodes)
         status = Mock(ready=(), failures=(), standby=(), maintenance=())
         monkeypatch.setattr(pacemaker, "status", lambda _: status)
         monkeypatch.setattr(cib_edits, "read", lambda _: deepcopy(self.cib))
@@ -212,7 +212,7 @@ def test_the_configuration_is_back_before_an_exercise_and_its_answer_stays(clust
 
 def test_without_pacemaker_it_says_so_and_keeps_the_configuration(cluster, monkeypatch, capsys):
     cluster.set_aside()
-    monkeypatch.setattr(notes, "healthy", lambda _: [])
+    monkeypatch.setattr(notes, "list_healthy", lambda _: [])
     undo.restore_saved_configuration(cluster.lab)
     assert "cannot put your configuration back yet" in capsys.readouterr().out
     assert notes.is_restore_due(cluster.lab)

@@ -627,7 +627,7 @@ def test_checks_repair_the_cluster_and_hold_the_lock_when_the_grader_is_killed(
 def no_cluster(settings: Settings, about: dict, monkeypatch: pytest.MonkeyPatch) -> None:
     settings.paths.locks.mkdir()
     settings.paths.progress.mkdir()
-    monkeypatch.setattr(drill_undo, "_before", lambda lab, by: drill_undo.DrillNote(by=by))
+    monkeypatch.setattr(drill_undo, "_make_note", lambda lab, by: drill_undo.DrillNote(by=by))
 
 
 @forked
@@ -668,7 +668,7 @@ def test_a_check_may_run_a_drill_while_its_notebook_holds_the_lab(write: Write, 
         "test_06_drills",
     )
     with lab_lock.lock_lab(get_current_lab(), "a notebook's check"):
-        del os.environ[lab_lock.TURN]  # the broker starts the checker
+        del os.environ[lab_lock.HOLDS_LAB]  # the broker starts the checker
         assert runner.run(["06-drills"], path).chapter("06-drills").exit_code == 0
 
 

@@ -372,7 +372,7 @@ def test_the_path_of_a_report_does_not_let_an_incident_into_a_run(engine, monkey
 def test_no_cluster_is_exchanged_during_a_drill(engine, monkeypatch):
     ok("reset", "01")
     with lab_lock.lock_lab(SimpleNamespace(settings=engine.host.settings), "`halab drill`"):
-        del os.environ[lab_lock.TURN]  # the commands below are no part of the drill
+        del os.environ[lab_lock.HOLDS_LAB]  # the commands below are no part of the drill
         for command in ("restore", "reset 01", "run", "tour", "up", "check 02", "incident leave"):
             done = halab(*command.split())
             assert done.exit_code == 2 and "`halab drill` is already in progress" in done.output

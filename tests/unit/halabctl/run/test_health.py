@@ -29,7 +29,7 @@ def wait(monkeypatch):
         monkeypatch.setattr(health.settled, "read_views", lambda lab: next(answers, None))
         monkeypatch.setattr(health.settled, "will_stay_unchanged", lambda lab, views: rests)
         monkeypatch.setattr(health.prerequisites, "find_missing", missing)
-        monkeypatch.setattr(health, "cib_file_problem", lambda node: saved)
+        monkeypatch.setattr(health, "find_cib_file_problem", lambda node: saved)
         status = SimpleNamespace(**healthy | facts)
         monkeypatch.setattr(health.pacemaker, "status", lambda node: status)
         health.wait_until_healthy(lab, "04-virtual-ip")
