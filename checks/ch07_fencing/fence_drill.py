@@ -322,8 +322,9 @@ def _cut_off(
 ) -> str:
     """Let a node hang, and cut it off until it is fenced and another node holds the address.
 
-    `since` is the time on the survivors when the drill began (`fencing.read_clock`). Returns the
-    first step that did not happen in time; empty if all did."""
+    `since` is the time on the survivors' clock when the drill began. Returns the first step that
+    did not happen in time; empty if all did.
+    """
     name = victim.name
     others = [node.name for node in survivors]
 

@@ -121,7 +121,8 @@ def explain_early_start(cib: Element) -> Finding:
     """Explain a site that would start before the first ping has a result."""
     return Finding(
         "The site would start on a node that has no attribute `pingd` yet, as after a boot.",
-        f"{_describe_rules(_list_site_rules(cib))}; also ban the site where the attribute is missing",
+        f"{_describe_rules(_list_site_rules(cib))}; also ban the site where the attribute is "
+        "missing",
         "`not_defined pingd` is true on such a node, and only -INFINITY is a ban",
     )
 
@@ -131,7 +132,7 @@ def explain_early_start(cib: Element) -> Finding:
 
 def explain_agent(flaws: dict[str, Flaw]) -> Finding:
     """Explain the first of `flaws`, which has node -> flaw, and name all nodes that have it."""
-    nodes, symptom = _group_first_answer({name: flaw.seen for name, flaw in flaws.items()})
+    nodes, symptom = _group_first_answer({name: flaw.symptom for name, flaw in flaws.items()})
     flaw = next(iter(flaws.values()))
     # ocf-tester complains in the form `rc=1: Stop failed`.
     status, _, complaint = symptom.rstrip(".").partition(": ")

@@ -47,12 +47,12 @@ class Flaw(NamedTuple):
     """A mistake of the agent.
 
     Attributes:
-        seen: what the agent did.
+        symptom: what the agent did.
         hint, more: the first and the second hint, where those of the check would not help.
         after_death: the mistake shows only when the program has died.
     """
 
-    seen: str
+    symptom: str
     hint: str = ""
     more: str = ""
     after_death: bool = False
@@ -160,7 +160,7 @@ def _run_tester(box: Sandbox) -> Flaw | None:
     flaw = parse_complaint(
         box.run(TESTER, PORT, AGENT, limit, timeout=ACTIONS * WAITS[WAIT]).stdout
     )
-    if flaw and flaw.seen.startswith("rc=") and _outlives_stop(box):
+    if flaw and flaw.symptom.startswith("rc=") and _outlives_stop(box):
         # The old program has kept the port, so the next one died, and ocf-tester blamed monitor.
         return LEAVES_PROGRAM
     return flaw

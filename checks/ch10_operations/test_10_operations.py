@@ -211,7 +211,7 @@ def test_agent_passes(flaws: dict[str, own_agent.Flaw]) -> None:
 
 
 def _require_no_flaws(flaws: dict[str, own_agent.Flaw], *, expected: str, command: str) -> None:
-    observed = {name: flaw.seen for name, flaw in flaws.items()}
+    observed = {name: flaw.symptom for name, flaw in flaws.items()}
     require(
         not flaws,
         expected=expected,

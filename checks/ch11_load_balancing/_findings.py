@@ -254,8 +254,8 @@ def explain_left_behind(side: Lab, mover: str, finding: str) -> Finding:
         return Finding(sentence)
     if _find_lines(text, "track_script|track_process"):
         hint = (
-            f"{file} has {_quote_lines(_find_lines(text, 'script|process|interface'))}: the test must "
-            "succeed while `haproxy` runs, and fail when it has stopped"
+            f"{file} has {_quote_lines(_find_lines(text, 'script|process|interface'))}: the test "
+            "must succeed while `haproxy` runs, and fail when it has stopped"
         )
     else:
         sentence = f"On {node.name}, keepalived's instance does not use your test. {sentence}"

@@ -73,9 +73,10 @@ def find_apache_problem(node: Node, parameters: dict[str, str], port: str) -> st
         errors = [line for line in answer.stderr.splitlines() if "AH00558" not in line]
         return f"Apache would not start again: {' '.join(errors[:2])}"
     sockets, _, page = answer.stdout.partition("\n\n")
-    if parse_ports(sockets) != {port}:
+    ports = parse_ports(sockets)
+    if ports != {port}:
         return Problem(
-            f"Apache would listen at port {' and '.join(sorted(parse_ports(sockets)))} after a restart",
+            f"Apache would listen at port {' and '.join(sorted(ports))} after a restart",
             f"leave only one `Listen` line in /etc/apache2 on that node, with port {port}",
         )
     if "timed out" in answer.stderr:

@@ -252,7 +252,8 @@ def test_balanced(lab: Lab) -> None:
         observed=findings,
         command="ss -ltnp",
         says=lambda: Finding(
-            f"{listed(findings)} serves no page at port 80, at its own address or at the virtual IP.",
+            f"{listed(findings)} serves no page at port 80, at its own address or at the "
+            "virtual IP.",
             f"look at `bind` in its {FILE}, and at whether ClusterIP may run there",
         ),
     )
@@ -373,7 +374,8 @@ def _require_unmanaged(lab: Lab, cib: Element, second: str) -> None:
         observed=managed,
         command="crm configure show type:primitive",
         says=lambda: Finding(
-            f"The cluster has {listed(managed)}, but it must manage neither keepalived nor {second}.",
+            f"The cluster has {listed(managed)}, but it must manage neither keepalived nor "
+            f"{second}.",
             "stop that resource and delete it; then let systemd start keepalived",
         ),
     )

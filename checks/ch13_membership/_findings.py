@@ -100,11 +100,9 @@ def explain_slow_link(lab: Lab) -> Finding:
 def explain_no_takeover(node: Node, problem: str) -> Finding:
     """Explain why a member could not serve without the other one."""
     cib = pacemaker.cib(node)
-    rules = {
-        one
-        for name in ("ClusterIP", "WebSite")
-        for one in effective.find_effective_locations(node, cib, name)
-    }
+    rules: set[str] = set()
+    for resource in ("ClusterIP", "WebSite"):
+        rules.update(effective.find_effective_locations(node, cib, resource))
     sentence, hint = f"{node.name} could not take over: {problem}.", ""
     if rules:
         kind = "constraints" if len(rules) > 1 else "constraint"

@@ -17,7 +17,7 @@ from ..trouble import Trouble
 from .experiments import EXPERIMENTS as EXPERIMENTS
 from .power import (
     ALONE,
-    IS_OUR_CLUSTER,
+    IS_OURS,
     fail_and_boot_first,
     require_empty_nodes,
 )
@@ -34,7 +34,7 @@ BEFORE = "/var/lib/halab-priority-{}"
 
 def begun(lab: Lab) -> bool:
     """Tell whether the lab has the cluster of this chapter."""
-    return lab[1].state == "running" and lab[1].run(IS_OUR_CLUSTER).ok
+    return lab[1].state == "running" and lab[1].run(IS_OURS).ok
 
 
 def start_fence_device(lab: Lab) -> None:
@@ -67,7 +67,7 @@ def _destroy_last_try(lab: Lab) -> None:
 
     We ask every node, because a mistyped command can make a cluster without the first one.
     """
-    used = tuple(node for node in lab if node.state == "running" and node.run(IS_OUR_CLUSTER).ok)
+    used = tuple(node for node in lab if node.state == "running" and node.run(IS_OURS).ok)
     if used:
         lab.each(lambda node: node.check_output("pcs cluster destroy", timeout=120), used)
         print("Destroyed the cluster of your last try. Run all cells below this one again.")

@@ -17,7 +17,7 @@ from ..common.pair import members
 #: This file is on the members once this chapter has begun on empty nodes.
 MARK = "/var/lib/halab-two-nodes"
 #: Succeeds on a node of this chapter's cluster, also if the student has mistyped its name.
-IS_OUR_CLUSTER = f"""grep -qs cluster_uuid {pair.FILE} && {{ grep -q 'cluster_name: pair$' {pair.FILE} ||
+IS_OURS = f"""grep -qs cluster_uuid {pair.FILE} && {{ grep -q 'cluster_name: pair$' {pair.FILE} ||
 test -e {MARK} -a $(grep -c ring0_addr {pair.FILE}) -le 2; }}"""
 #: Succeeds on a node without a corosync.conf, or with the example that Debian installs.
 IS_EMPTY = f"test ! -e {pair.FILE} || grep -q 'cluster_name: debian$' {pair.FILE}"
@@ -32,7 +32,7 @@ def require_empty_nodes(lab: Lab) -> None:
     """
     running = [node for node in lab if node.state == "running"]  # the chapter switches some off
     if used := [
-        node.name for node in running if not (node.run(IS_EMPTY).ok or node.run(IS_OUR_CLUSTER).ok)
+        node.name for node in running if not (node.run(IS_EMPTY).ok or node.run(IS_OURS).ok)
     ]:
         raise StudentError(
             "nodes without the cluster of another chapter",

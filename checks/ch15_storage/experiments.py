@@ -98,8 +98,8 @@ def _power_on_both(lab: Lab) -> Node:
 def _prepare_protocol_a(lab: Lab) -> Node:
     server = _power_on_both(lab)
     if (protocol := drbd.read_options(server).get("protocol")) != "A":
-        seen = f"it runs with {protocol or 'no protocol'}"
-        raise StudentError("DRBD runs with protocol A", seen, "run the cell above first")
+        actual = f"it runs with {protocol or 'no protocol'}"
+        raise StudentError("DRBD runs with protocol A", actual, "run the cell above first")
     return server
 
 

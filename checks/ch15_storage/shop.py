@@ -221,11 +221,13 @@ def _await_takeover(heir: Node, since: float) -> None:
         nonlocal problem
         if serves():
             problem = ""
-        elif sum(event.status == "failed" for event in fencing.read_history(heir, since)) > 2:
+            return True
+        events = fencing.read_history(heir, since)
+        failures = [event for event in events if event.status == "failed"]
+        if len(failures) > 2:
             problem = UNFENCED
-        else:
-            return False
-        return True
+            return True
+        return False
 
     # At first, only the client asks: a command on an emulated node would slow its takeover down.
     if wait_for(serves, USUAL, patience=STEP, every=EVERY):

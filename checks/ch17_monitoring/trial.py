@@ -134,13 +134,15 @@ class Trial:
             sentence = f"Your alert {_get_first_name(result.in_time)} can take {wait:g} s to fire."
             raise Miss(sentence, "shorten the `interval` of its group, or leave that out")
         if result.after:
-            sentence = f"Your alert {_get_first_name(result.after)} pages, still {DEADLINE} s after the repair."
+            name = _get_first_name(result.after)
+            sentence = f"Your alert {name} pages, still {DEADLINE} s after the repair."
             hint = "test the present state; a long range or `keep_firing_for` outlasts the fault"
             raise Miss(sentence, hint, _format_alerts(result.after))
         patience = seconds(PATIENCE)
         if not wait_for(lambda: self._has_arrived(result.in_time), PATIENCE, patience=patience):
             raise Miss(
-                f"Your alert {_get_first_name(result.in_time)} fires after {fault}, but no page has arrived.",
+                f"Your alert {_get_first_name(result.in_time)} fires after {fault}, but no page "
+                "has arrived.",
                 "`amtool silence` lists silences; the route must end at the receiver `pager`, "
                 f"whose unit writes {RECORD}",
                 _format_alerts(result.in_time),
@@ -174,8 +176,8 @@ class Trial:
         result = rule_test.run(self.watcher, rules, self.healthy.series, state.series)
         if result.before:
             raise Miss(
-                f"Your alert {_get_first_name(result.before)} is active even before the check has broken "
-                "anything.",
+                f"Your alert {_get_first_name(result.before)} is active even before the check "
+                "has broken anything.",
                 "a rule fires for each series that its `expr` returns, whatever its value; also "
                 "read the alert's labels, in case your cluster really has this fault",
                 _format_alerts(result.before),
@@ -211,7 +213,8 @@ class Trial:
                 _format_alerts(result.lasting),
             )
         if result.passing:
-            sentence += f", because the condition of {_get_first_name(result.passing)} held only for a moment"
+            name = _get_first_name(result.passing)
+            sentence += f", because the condition of {name} held only for a moment"
         lines = []
         for selector in list_selectors(" or ".join(rule["query"] for rule in self.alerts)):
             before, during = (
