@@ -4,7 +4,8 @@ from halab.lab.node import Node
 
 #: `crm node standby NODE reboot` writes into the CIB behind the back of pacemaker-attrd, which then
 #: knows of nothing to delete (crmsh 5.0, ui_node.py).
-DELETE_ATTRIBUTE = """for lifetime in forever reboot; do crm_attribute -N %s -n %s -l $lifetime --delete; done
+DELETE_ATTRIBUTE = """\
+for lifetime in forever reboot; do crm_attribute -N %s -n %s -l $lifetime --delete; done
 cibadmin --delete-all --force --xpath %s"""
 
 

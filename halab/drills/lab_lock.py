@@ -100,7 +100,7 @@ def read_holder(paths: LabPaths) -> str:
 
 
 def withdraw_name() -> None:
-    """Say that this command is ending, so that the next one waits for its repairs."""
+    """Withdraw this command's name, so that the next command waits for its repairs."""
     with suppress(IndexError, OSError):
         _own_holder_files.pop().unlink()
 

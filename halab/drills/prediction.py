@@ -97,16 +97,15 @@ class Comparison:
 
 def _compare(name: str, predicted: object, measured: object) -> tuple[bool, str]:
     """Return whether an answer was right, and a sentence that says so."""
+    expected = _format_value(name, predicted)
     if not _is_time(name):
+        actual = _format_value(name, measured)
         if prediction_rules.is_same_answer(predicted, measured):
-            return True, f"{_format_value(name, measured)}, as you predicted"
-        return (
-            False,
-            f"you predicted {_format_value(name, predicted)}, it was {_format_value(name, measured)}",
-        )
+            return True, f"{actual}, as you predicted"
+        return False, f"you predicted {expected}, it was {actual}"
     assert isinstance(predicted, (int, float))
     if not isinstance(measured, (int, float)):
-        return False, f"you predicted {_format_value(name, predicted)}, it did not happen"
+        return False, f"you predicted {expected}, it did not happen"
     return prediction_rules.judge_bound(predicted, measured)
 
 
