@@ -317,7 +317,7 @@ def test_without_a_lab_host_nothing_runs_inside(settings: Settings) -> None:
 @pytest.fixture
 def runs(about: dict, monkeypatch: pytest.MonkeyPatch) -> dict:
     """The record of a lab host whose first process is 77 and whose supervisor is 78."""
-    monkeypatch.setattr(Host, "_has_observed", SimpleNamespace(pid=77, children=[78]))
+    monkeypatch.setattr(Host, "_first_process", SimpleNamespace(pid=77, children=[78]))
     return about
 
 
