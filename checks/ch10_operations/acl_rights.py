@@ -79,6 +79,8 @@ def _select_elements(cib: Element, path: str) -> set[Element]:
     for match in selected:
         if isinstance(match, Element):
             elements.add(match)
-        elif hasattr(match, "getparent") and (parent := match.getparent()) is not None:
-            elements.add(parent)
+        elif get_parent := getattr(match, "getparent", None):  # lxml's string for an attribute
+            parent = get_parent()
+            if parent is not None:
+                elements.add(parent)
     return elements

@@ -125,7 +125,7 @@ def _quote_settings(cib: Element, *names: str) -> str:
 def describe_preferences(cib: Element) -> str:
     """Put each location constraint into words; one with a rule or a pattern gets only its id."""
     texts = []
-    for constraint in pacemaker.constraints(cib):
+    for constraint in pacemaker.list_constraints(cib):
         if constraint["type"] != "rsc_location":
             continue
         if {"score", "rsc", "node"} <= constraint.keys():

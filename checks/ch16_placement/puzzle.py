@@ -168,7 +168,7 @@ def _judge_orders(step: Step, transition: scheduler.Transition) -> list[Demand]:
         for earlier, later in ((first, second), (second, first)):
             if earlier not in started:
                 return f"{earlier} gets no start"
-            if transition.in_order((earlier, "start"), (later, "start")):
+            if transition.is_in_order((earlier, "start"), (later, "start")):
                 return f"{later} starts after {earlier}"
         return f"{first} and {second} start side by side"
 

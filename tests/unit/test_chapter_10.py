@@ -43,7 +43,7 @@ def test_the_time_limit_is_for_each_action_and_not_for_all(tmp_path):
 
 def test_an_action_whose_program_keeps_the_output_is_named(tmp_path):
     script = "action=monitor; action=start; said=`sh -c 'sleep 300 &' 2>&1`"
-    assert with_tester(tmp_path, script, 2).seen.endswith("the action start")
+    assert with_tester(tmp_path, script, 2).symptom.endswith("the action start")
 
 
 def test_the_first_complaint_is_quoted_and_no_optional_action(tmp_path):

@@ -168,7 +168,7 @@ def test_the_incidents_with_a_fenced_node_are_practice_and_credit_a_report():
 
 def test_the_draws_of_an_edition_never_change():
     settings = Settings(**Variant.for_student("ada").model_dump())
-    assert [chapter("08").draw_values(settings, name) for name in chapter("08").POOLS] == [
+    assert [chapter("08").draw_incident(settings, name) for name in chapter("08").POOLS] == [
         ("esbjerg", 8656),
         ("malaga", 3333),
         ("durban", 2879),
@@ -419,7 +419,7 @@ def test_a_check_without_a_verdict_is_neither_a_failure_nor_a_pass(course, setti
 @pytest.mark.parametrize("asked_again", [False, True])
 def test_only_a_verdict_costs_points_in_chapter_08(course, settings, monkeypatch, asked_again):
     checks = listing.modules()["08-incidents"]
-    monkeypatch.setattr(checks.chapter_08, "draw_values", lambda *_: ("odesa", 1))
+    monkeypatch.setattr(checks.chapter_08, "draw_incident", lambda *_: ("odesa", 1))
     verdict, course.verdict = course.verdict, LabError("overloaded")
     with pytest.raises(LabError):
         service.answer("check", "", "0")
