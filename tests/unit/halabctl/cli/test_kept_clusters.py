@@ -92,7 +92,7 @@ def served_engine(inside, settings, tmp_path, monkeypatch):
         (verbs, "make_engine", lambda host: engine),
         (verbs, "FenceDaemon", lambda host: fence),
         (cluster_keeper.Keeper, "_restore_network", lambda *_: None),
-        (cluster_keeper.Keeper, "_seen", lambda _: saved_clusters.Cluster(nodes=engine.defined)),
+        (cluster_keeper.Keeper, "_inspect", lambda _: saved_clusters.Cluster(nodes=engine.defined)),
         (Network, "down", lambda _: None),
         (prerequisites, "count_finished_chapters", lambda lab: 0),
         (prerequisites, "find_missing", lambda record, lab: {}),
