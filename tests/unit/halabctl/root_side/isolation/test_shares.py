@@ -29,7 +29,7 @@ from halabctl.root_side.isolation import idmap, student_mounts as mounts
 record = mounts.HostRecord(settings=dict(), uid={USER.pw_uid}, gid={USER.pw_gid},
     group="games", instance="", start="")
 mounts.ROOT = Path.cwd()
-print(mounts._others(Path("runs"), record))
+print(mounts._is_foreign(Path("runs"), record))
 idmap.attach(mounts._lend(Path.cwd(), record), Path("../side"))
 """
 ENTER = "sh ../entrypoint"
