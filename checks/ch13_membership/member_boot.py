@@ -20,7 +20,7 @@ def second_address(node: Node) -> str:
 
 
 def parse_settings(answer: str) -> dict[str, str]:
-    """Return corosync's settings in the output of `corosync.SETTINGS_COMMAND`, with those of the device."""
+    """Parse the output of `corosync.SETTINGS_COMMAND`, including the device's settings."""
     settings = corosync.parse_settings(answer)
     for key, value in corosync.parse_cmap(answer).items():
         if key.startswith("quorum.device."):
