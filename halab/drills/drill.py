@@ -27,6 +27,7 @@ from halab.drills.measure import Measurement
 from halab.drills.probe import Probe
 from halab.drills.service import Service
 from halab.drills.side_effects import SideEffectReader
+from halab.drills.target import PATIENCE
 from halab.drills.verdict import SIGNS, Verdict
 from halab.lab.observations import find_longest_pause
 lazy from halab.lab.lab import Lab
@@ -133,6 +134,9 @@ def run_on_holder(
     """Drill a service that `preflight` has accepted. The caller holds the lab, and keeps a note."""
     fault = catalogue.find(name)
     probe = Probe(lab, holders=True, address=service.address, **vars(service.client))
+    if not service.client.is_default:
+        probe.timeout = PATIENCE
+    is_race = fault.breaks is Breaks.NETWORK and len(lab.nodes) == 2
     what = f"one node holds {service.address}"
     victim = lab.node(
         eventually(lambda: lab.holder(service.address) or "", within="fact", what=what)
@@ -160,6 +164,12 @@ def run_on_holder(
         effects = reader.read()
         if error and not (effects.failed or effects.hanging):
             raise error if isinstance(error, LabError) else LabError(error.one_line)
+        if verdict.has_come_back(probe.history):
+            servers = {sample.node for sample in probe.history.samples}
+            if fault.expected_on == "another" and not is_race and servers <= {victim.name, None}:
+                problems.append(f"no other node took over from {victim.name}")
+            if problem := drill_repair.wait_for_answer(lab, service, within="fact"):
+                problems.append(f"after the fault was undone, the client got {problem}")
         problem_left = repair_service(lab, service, home=victim)
     if problem_left:
         problems.append(f"the cluster has not recovered: {problem_left}")
@@ -174,7 +184,7 @@ def run_on_holder(
         effects,
         fault.breaks,
         limit=limit,
-        is_race=fault.breaks is Breaks.NETWORK and len(lab.nodes) == 2,
+        is_race=is_race,
         further_problems=tuple(problems),
     )
     return DrillResult(measurement, history, judged, problem_left)
@@ -213,13 +223,18 @@ def _wait_for_service(
             return False
         return not fault.describe_rest(victim, service)
 
+    def stays_back() -> bool:
+        if not is_back():
+            return False
+        Event().wait(seconds(max(hold, verdict.LAST_SECONDS)))
+        share = verdict.measure_good_share(probe.history, probe.clock)
+        return share >= verdict.GOOD_SHARE and is_back()
+
+    if fault.expected_on == "unaffected":  # its effect, if it has one, takes a while
+        Event().wait(seconds(hold))
     patience = WAITS["failover"] if limit is None else limit + BEYOND_LIMIT
     with suppress(DeadlinePassed):
-        if fault.expected_on == "unaffected":  # its effect, if it has one, takes a while
-            Event().wait(seconds(hold))
-        eventually(is_back, within=patience, every=0.2)
-        Event().wait(seconds(hold))
-        eventually(is_back, within=max(patience - (probe.clock - injected), 0), every=0.2)
+        eventually(stays_back, within=patience, every=0.2)
     rest = fault.describe_rest(victim, service)
     return [rest] if rest else []
 

@@ -6,7 +6,7 @@ from halab.access.addresses import Sight
 from halab.cluster import pacemaker
 from halab.core.errors import DeadlinePassed, HalabError, StudentError
 from halab.core.timeouts import eventually
-from halab.drills import heal, node_repair, recovery
+from halab.drills import heal, node_repair, recovery, side_effects
 lazy from halab.drills.service import Service
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
@@ -17,10 +17,15 @@ BEYOND_TIMEOUT, LONGEST_WAIT = 40, 300
 DEFAULT_TIMEOUT = 20
 
 
-def wait_for_actions(node: Node) -> None:
+def wait_for_actions(lab: Lab) -> None:
     """Wait until the cluster is at rest, or until each action must have timed out."""
-    with suppress(DeadlinePassed):  # the verdict names the actions that hang
-        recovery.wait_until_at_rest(node, within=_calculate_patience(node))
+
+    def is_at_rest() -> bool:
+        return recovery.is_at_rest(heal.find_quorate_node(lab))  # any node may get fenced
+
+    with suppress(HalabError):  # the verdict names the actions that hang
+        patience = _calculate_patience(heal.find_quorate_node(lab))
+        eventually(is_at_rest, within=patience, every=0.3, retry=(HalabError,))
 
 
 def bring_nodes_back(lab: Lab, victim: Node | None) -> None:
@@ -33,19 +38,30 @@ def bring_nodes_back(lab: Lab, victim: Node | None) -> None:
     baseline = recovery.Baseline(
         reachable=names, members=names, online=names, had_failures=True, repairs_network=True
     )
+    with suppress(HalabError):
+        recovery.recover(lab, baseline)
+        return
+    with suppress(HalabError):
+        has_pending_action = side_effects.parse_pending(pacemaker.cib(heal.find_quorate_node(lab)))
+        if victim and not has_pending_action and node_repair.is_reachable(victim):
+            # Without fencing, nobody has reset a node whose daemons have lost their state.
+            node_repair.restart(victim)
+    wait_for_actions(lab)
     try:
         recovery.recover(lab, baseline)
-    except HalabError:
+    except HalabError:  # if all nodes answer, `find_problem` says what remains wrong
         if len(node_repair.list_reachable(lab)) < len(names):
             raise
-        with suppress(HalabError):  # `clean_up` says what remains wrong
-            member = heal.find_quorate_node(lab)
-            if victim and not pacemaker.cib(member).xpath("//lrm_rsc_op[@op-status='-1']"):
-                # Without fencing, nobody has reset a node whose daemons have lost their state.
-                node_repair.restart(victim)
-                recovery.recover(lab, baseline)
-            else:
-                wait_for_actions(member)
+
+
+def wait_for_answer(lab: Lab, service: Service, within: str) -> str:
+    """Wait until the client gets a good answer. Return what it got instead; empty if it got one."""
+    try:
+        return eventually(
+            lambda: service.ask(lab), lambda problem: not problem, within=within, every=1
+        )
+    except DeadlinePassed as passed:
+        return str(passed.seen)
 
 
 def clean_up(lab: Lab, service: Service) -> None:

@@ -60,8 +60,8 @@ def heal(lab: Lab, *, settings: bool = True) -> None:
     patience = 60  # seconds
     try:
         recovery.recover(lab, all_is_well, undo_in_cluster=undo_administration)
-    except DeadlinePassed:  # it has waited long enough, and the verification says what is wrong
-        patience = 0
+    except HalabError:  # it has waited already, and the verification says what is wrong
+        patience = 20
     try:
         _verify(lab, patience, settings=settings)
     except LabError:

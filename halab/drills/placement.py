@@ -22,20 +22,25 @@ DELETE_BANS = (
 
 
 @contextmanager
-def service_on(node: Node, service: Service) -> Iterator[None]:
-    """Let the service run on this node during the block, if it can. It may still fail over."""
+def service_on(node: Node, service: Service) -> Iterator[bool]:
+    """Let the service run on this node during the block, if it can. It may still fail over.
+
+    Gives True if only our preference keeps it there, so that it will move after the block.
+    """
+    would_leave = False
     with ExitStack() as stack:
         if node.lab.holder(service.address) != node.name:
             bans = etree.tostring(_make_bans(pacemaker.cib(node), service, node.name)).decode()
             with undone_with_quorum(node, DELETE_BANS):
                 create = "cibadmin --create --scope constraints --xml-text %s"
                 run_with_quorum(node.lab, create, bans)
-                drill_repair.wait_for_actions(node)
+                drill_repair.wait_for_actions(node.lab)
                 # A preference also pulls the service back after the fault, so avoid it if we can.
-                if node.lab.holder(service.address) == node.name and _would_leave(node):
+                would_leave = node.lab.holder(service.address) == node.name and _would_leave(node)
+                if would_leave:
                     stack.enter_context(preferred(node, service.resources[0]))
-            drill_repair.wait_for_actions(node)
-        yield
+            drill_repair.wait_for_actions(node.lab)
+        yield would_leave
 
 
 def find_exclusion(member: Node, service: Service, name: str) -> str:

@@ -13,7 +13,7 @@ from halab.drills.faults import catalogue, processes
 from halab.drills.heal import find_quorate_node
 from halab.drills.measure import SERVICE
 from halab.drills.service import Service, find_service
-from halab.drills.target import Target
+from halab.drills.target import PATIENCE, Target
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
@@ -83,7 +83,7 @@ def _require_working_client(lab: Lab, service: Service) -> None:
     if service.client.is_default:
         return
     client = service.make_client(lab)
-    reply = client.ask(2)
+    reply = client.ask(PATIENCE)
     if isinstance(client, Target):
         client.refuse_redirect(reply)
         if reply.problem:

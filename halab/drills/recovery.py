@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from halab.access.addresses import Sight
 from halab.cluster import pacemaker, scheduler
-from halab.core.errors import HalabError, StudentError
+from halab.core.errors import HalabError
 from halab.core.timeouts import eventually
 from halab.drills import end_standby, node_repair
 from halab.host import packet_filter
@@ -114,7 +114,7 @@ def is_at_rest(node: Node) -> bool:
 def wait_until_at_rest(node: Node, within: str | float = "resource") -> None:
     """Wait until the cluster has nothing left to do. Raises DeadlinePassed."""
     what = "the cluster has nothing left to do"
-    eventually(lambda: is_at_rest(node), within=within, what=what, retry=(StudentError,))
+    eventually(lambda: is_at_rest(node), within=within, what=what, retry=(HalabError,))
 
 
 def find_address_resource(node: Node) -> str:

@@ -1,11 +1,11 @@
 """A rehearsal drills one service with several faults, and on each node if the user asks for it."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 
 from halab.core import progress_events
-from halab.core.errors import DeadlinePassed
-from halab.core.timeouts import eventually
+from halab.core.errors import HalabError
 from halab.drills import drill, drill_repair, placement, verdict
 from halab.drills.drill import DrillResult
 from halab.drills.drill_undo import record_drill
@@ -65,38 +65,56 @@ class Rehearsal:
         if self._problem_left:
             reason = "the cluster has not recovered from an earlier round"
             return Round(fault, node.name, Verdict("not drilled", (reason,)))
-        lab, service = self._lab, self._service
-        home = lab.node(lab.holder(service.address) or node.name)
-        reader = SideEffectReader(lab, service)
-        with record_drill(lab, "a drill"):
-            if home is not node:
-                progress_events.report_step(f"moving the service to {node.name}")
-            result = None
-            with placement.service_on(node, service):
-                problems = self._list_problems_of_move(node, reader) if home is not node else []
-                if not problems:
-                    result = drill.run_on_holder(lab, fault, service, limit=self._limit)
-            if result:
-                self._problem_left = result.problem_left
-                drill_repair.wait_for_actions(find_quorate_node(lab))  # our preference has gone
-                return Round(fault, result.measurement.victim, result.verdict, result)
-            drill_repair.bring_nodes_back(lab, None)
-            self._problem_left = drill.repair_service(lab, service, home=home)
-        if self._problem_left:
-            problems.append(f"the cluster has not recovered: {self._problem_left}")
-        self._unusable[node.name] = Verdict("failed", tuple(problems))
-        return Round(fault, node.name, self._unusable[node.name])
+        home = self._lab.node(self._lab.holder(self._service.address) or node.name)
+        try:
+            with record_drill(self._lab, "a drill"):
+                return self._move_and_drill(fault, node, home)
+        except KeyboardInterrupt:  # the service may be on a node that cannot serve
+            with suppress(HalabError), record_drill(self._lab, "a drill"):
+                if self._service.ask(self._lab):
+                    drill.repair_service(self._lab, self._service, home=home)
+            raise
 
-    def _list_problems_of_move(self, node: Node, reader: SideEffectReader) -> list[str]:
-        """Say what has gone wrong on the service's way to a node, and whether it works there."""
+    def _move_and_drill(self, fault: str, node: Node, home: Node) -> Round:
+        """Move the service from `home` to a node, and drill it there if it works."""
+        lab, service = self._lab, self._service
+        reader = SideEffectReader(lab, service)
+        if home is not node:
+            progress_events.say(f"moving the service to {node.name}")
+        result = None
+        with placement.service_on(node, service) as moves_afterwards:
+            problems = self._list_problems_of_move(reader, node) if home is not node else []
+            if not problems:
+                result = drill.run_on_holder(lab, fault, service, limit=self._limit)
+                self._problem_left = result.problem_left
+                if moves_afterwards and not self._problem_left:
+                    reader = SideEffectReader(lab, service)
+        if not result:
+            self._unusable[node.name] = Verdict("failed", self._repair(problems, home))
+            return Round(fault, node.name, self._unusable[node.name])
+        if moves_afterwards and not self._problem_left:
+            drill_repair.wait_for_actions(lab)
+            if problems := self._list_problems_of_move(reader):
+                earlier = () if result.verdict.passed else result.verdict.reasons
+                reasons = earlier + self._repair(problems, home)
+                result = replace(result, verdict=Verdict("failed", reasons, result.verdict.events))
+        return Round(fault, result.measurement.victim, result.verdict, result)
+
+    def _repair(self, problems: list[str], home: Node) -> tuple[str, ...]:
+        """Repair the cluster after a failed move. Return its problems, and what remains wrong."""
+        drill_repair.bring_nodes_back(self._lab, None)
+        self._problem_left = drill.repair_service(self._lab, self._service, home=home)
+        if self._problem_left:
+            return (*problems, f"the cluster has not recovered: {self._problem_left}")
+        return tuple(problems)
+
+    def _list_problems_of_move(self, reader: SideEffectReader, to: Node | None = None) -> list[str]:
+        """Say what has gone wrong during a move of the service, and whether it works afterwards."""
         lab, service = self._lab, self._service
         problems, _ = verdict.sort_side_effects(reader.read(), Breaks.NOTHING, "", set())
-        if lab.holder(service.address) != node.name:
-            return [*problems, f"the service does not run on {node.name} when it is moved there"]
-        try:
-            eventually(
-                lambda: service.ask(lab), lambda problem: not problem, within="http", every=1
-            )
-        except DeadlinePassed as passed:
-            problems.append(f"with the service on {node.name}, the client gets {passed.seen}")
+        holder = lab.holder(service.address)
+        if to and holder != to.name:
+            problems.append(f"the service does not run on {to.name} when it is moved there")
+        elif problem := drill_repair.wait_for_answer(lab, service, within="http"):
+            problems.append(f"with the service on {holder or 'no node'}, the client gets {problem}")
         return problems

@@ -9,7 +9,7 @@ from halab.cluster import effective, pacemaker, resource_tree, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.errors import UsageError, make_unknown_name_error
 from halab.drills.client import Client, ClientOptions
-from halab.drills.target import Target
+from halab.drills.target import PATIENCE, Target
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
@@ -41,7 +41,7 @@ class Service:
 
     def ask(self, lab: Lab) -> str:
         """Use the service once, with patience. Return what was wrong; empty if nothing was."""
-        return self.make_client(lab).ask(2).problem
+        return self.make_client(lab).ask(PATIENCE).problem
 
 
 def find_service(

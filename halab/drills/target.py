@@ -20,6 +20,8 @@ lazy from halab.lab.lab import Lab
 
 DEFAULT_PORTS = {"http": 80, "https": 443, "tcp": 0}
 SSH_PORT = 22
+#: Seconds for which the client of a drill waits for the answer of a user's service.
+PATIENCE = 2
 FORMS = "write http://ADDRESS[:PORT]/PATH, the same with https, or tcp://ADDRESS:PORT"
 
 
@@ -60,7 +62,7 @@ class Target:
         except ValueError, KeyError:
             port = 0
         if not port or parts.scheme not in DEFAULT_PORTS or not re.fullmatch("[!-~]+", url):
-            shown = re.sub(r"[^/]*@", "", url)  # without a login
+            shown = re.sub(r"(?s)^(\w+://)?.*@", r"\1", url).partition("?")[0]  # without secrets
             raise UsageError(f'"{shown}" is not a target', fix=FORMS)
         if address not in lab.settings.subnet:
             message = f"{address} is not in the lab's subnet {lab.settings.subnet}"

@@ -16,8 +16,9 @@ from halab.drills.side_effects import Action, SideEffects
 
 Outcome = Literal["passed", "failed", "not drilled"]
 SIGNS: dict[Outcome, str] = {"passed": "✔", "failed": "✘", "not drilled": "–"}
-#: The service is back if one of the requests in the fault's last seconds got a good answer.
-LAST_SECONDS = 2.0
+#: The service is back if this share of the requests in the fault's last seconds got a good answer.
+#: A busy machine loses some requests even of a healthy service.
+GOOD_SHARE, LAST_SECONDS = 2 / 3, 2.0
 
 
 @dataclass(frozen=True)
@@ -77,6 +78,11 @@ def judge(
         problems.append(
             f"{subject} was gone for {measurement.gap:.1f} s, and the limit is {limit:g} s"
         )
+    undone, _ = history.marks[-1]
+    later = max((outage.seconds for outage in history.outages if outage.start > undone), default=0)
+    if later:  # usually the cluster has moved the service back
+        sentences = problems if limit is not None and later > limit else events
+        sentences.append(f"{subject} was gone again for {later:.1f} s after the fault was undone")
     if measurement.double:
         holders = " and ".join(history.doubles[0].nodes)
         cause = "" if measurement.fencing else ", and fencing is off"
@@ -118,11 +124,16 @@ def sort_side_effects(
 def has_come_back(history: History) -> bool:
     """Tell whether the client got good answers just before the fault was undone."""
     undone, _ = history.marks[-1]
-    during = [sample for sample in history.samples if history.fault_at < sample.sent < undone]
-    ended = [sample for sample in during if sample.done <= undone]
-    if not ended:
-        return False
-    return any(sample.node and sample.sent > ended[-1].sent - LAST_SECONDS for sample in ended)
+    return measure_good_share(history, undone) >= GOOD_SHARE
+
+
+def measure_good_share(history: History, moment: float) -> float:
+    """Return the share of good answers among the last requests that ended before a moment."""
+    ended = [sample for sample in history.samples if history.fault_at < sample.sent]
+    ended = [sample for sample in ended if sample.done <= moment]
+    last = [sample for sample in ended if sample.sent > ended[-1].sent - LAST_SECONDS]
+    good = [sample for sample in last if sample.node]
+    return len(good) / len(last) if last else 0
 
 
 def _is_explained(action: Action, breaks: Breaks, victim: str) -> bool:
@@ -148,4 +159,6 @@ def _describe_end(history: History) -> str:
     observations = [seen for seen in history.observations if seen.at <= undone]
     holders = " and ".join(observations[-1].holders) if observations else ""
     got = common[0][0] if common else "no answer"
+    if share := measure_good_share(history, undone):
+        got += f" for {1 - share:.0%} of its requests"
     return f"the client got {got}, and {holders or 'no node'} held the address"

@@ -15,6 +15,7 @@ from pathlib import Path
 import nbformat
 from nbformat.v4 import new_code_cell
 
+from halab.core import machine_load
 from halab.core.errors import HalabError, LabError, StudentError
 from halab.core.timeouts import seconds
 from halab.course import notebook_file, solution_markers
@@ -115,7 +116,8 @@ class SecondPass:
         except StudentError:
             return ENDED_EARLY.format("the checks refused the lab's network")
         except HalabError:
-            raise LabError(f"the lab failed in the second pass of {self.chapter}") from None
+            cause = ", while the machine was overloaded" if machine_load.is_overloaded() else ""
+            raise LabError(f"the lab failed in the second pass of {self.chapter}{cause}") from None
         return ""
 
     def _mend_and_grade(

@@ -56,7 +56,7 @@ def test_no_message_shows_a_password(settings):
     url = f"https://me:SECRET@{settings.virtual_ip}/a?key=SECRET"
     assert "SECRET" not in Target.parse(Lab(settings), url).url
     with pytest.raises(UsageError) as raised:
-        Target.parse(Lab(settings), "http://me:SECRET@name/")
+        Target.parse(Lab(settings), "http://me:SECRET/SECRET@name/?key=SECRET")
     assert "SECRET" not in str(raised.value)
 
 

@@ -42,6 +42,11 @@ def make_fencing(target, status="success"):
     return fencing.Event("reboot", target, "b", "", "b", status)
 
 
+WITH_SLOW_FAILBACK = replace(
+    make_history("aa.bbbb......a"), marks=[(1.5, "fault"), (5.5, "undone")]
+)
+
+
 def test_a_clean_failover_passes():
     verdict = judge_drill(fencings=[make_fencing("a")], limit=5)
     assert (verdict.passed, verdict.events) == (True, ("the cluster fenced a",))
@@ -54,6 +59,8 @@ def test_a_clean_failover_passes():
         ({"limit": 3}, "gone for 4.0 s, and the limit is 3 s"),
         ({"history": make_history("aa........")}, "got HTTP status 502, and b held"),
         ({"history": make_history("aa.bb.....")}, "did not come back"),
+        ({"history": make_history("aa.b.b.b.b")}, "for 50% of its requests"),
+        ({"history": WITH_SLOW_FAILBACK, "limit": 5}, "gone again for 7.0 s"),
         ({"history": make_history(holders=("a", "ab", "b"))}, "a and b both held"),
         ({"history": replace(make_history(), writes=9, lost_writes=[7])}, "lost 1 of 9"),
         ({"fencings": [make_fencing("b")]}, "the cluster fenced b"),
