@@ -193,7 +193,7 @@ def test_a_fetch_replaces_its_cell_only_if_nobody_has_typed_there(desk, notebook
     flag, fetch = path.with_suffix(".go"), "%node one --file /etc/hosts"
     desk.type_and_run(
         "import os, time; from unittest.mock import Mock; from halab.desk import magics; "
-        "magics.LabMagics._lab = Mock(**{'return_value.settings.node_name': 'web'}); "
+        "magics.LabMagics._enter_lab = Mock(**{'return_value.settings.node_name': 'web'}); "
         f"magics._file_cells.fetch = lambda *_: time.sleep(0.1) or ('fetched' "
         f"if os.path.exists({flag.name!r}) else magics._file_cells.fetch())"
     )

@@ -43,7 +43,7 @@ def run(monkeypatch):
     lab = SimpleNamespace(
         node=lambda _: node, settings=SimpleNamespace(names=NAMES, paths=0, node_name="pacemaker")
     )
-    monkeypatch.setattr(magics.LabMagics, "_lab", lambda _: lab)
+    monkeypatch.setattr(magics.LabMagics, "_enter_lab", lambda _: lab)
     monkeypatch.setattr(magics.LabMagics, "_begin_try", lambda *_: nullcontext())
 
     def run(code):

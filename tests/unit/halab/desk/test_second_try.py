@@ -138,7 +138,7 @@ def test_a_constraint_with_a_set_goes_with_its_resource(configuration):
 def attempt(tmp_path, monkeypatch):
     """Append a line to a file in a try, and return the file."""
     monkeypatch.setattr(second_try, "NOTES_FOLDER", tmp_path / "notes")
-    monkeypatch.setattr(second_try._node_cells, "running", lambda lab: ())
+    monkeypatch.setattr(second_try._node_cells, "list_running", lambda lab: ())
     lab = SimpleNamespace(each=lambda do, nodes: {"here": do(ThisMachine())})
     path = tmp_path / "hosts"
 
@@ -170,7 +170,7 @@ def test_a_file_is_put_back_although_the_next_cell_has_copied_it(tmp_path, monke
         return SimpleNamespace(run=run)
 
     nodes = {name: node(tmp_path / name) for name in ("first", "second")}
-    monkeypatch.setattr(second_try._node_cells, "running", lambda lab: ())
+    monkeypatch.setattr(second_try._node_cells, "list_running", lambda lab: ())
     lab = SimpleNamespace(each=lambda do, _: {name: do(one) for name, one in nodes.items()})
     first, second = (tmp_path / name / "conf" for name in nodes)
     with second_try._begin_file_try(lab, "link", ["conf"]):

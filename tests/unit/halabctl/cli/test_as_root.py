@@ -18,9 +18,9 @@ test "$2" = true || env -i $kept env
 """
 USER = """
 import os
-from halabctl.cli.lab_host_entry import as_root
+from halabctl.cli.lab_host_entry import become_root
 os.geteuid = lambda: 1000
-as_root()
+become_root()
 """
 
 

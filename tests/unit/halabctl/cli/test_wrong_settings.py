@@ -11,7 +11,7 @@ def missing_course(monkeypatch, tmp_path):
     monkeypatch.setenv("HALAB_COURSE", str(tmp_path / "gone"))
     monkeypatch.setenv("HALAB_NAME", "wrong-settings")
     for module in (lab_commands, lab_host_entry):
-        monkeypatch.setattr(module, "as_root", lambda: None)
+        monkeypatch.setattr(module, "become_root", lambda: None)
 
 
 @pytest.mark.parametrize(

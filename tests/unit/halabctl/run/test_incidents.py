@@ -360,7 +360,7 @@ def test_a_second_check_of_a_solved_incident_succeeds(course, settings, monkeypa
     course.verdict = True, PASSED, ""
     service.answer("check", "", "0")
     monkeypatch.setattr(command, "_lock_lab", lambda lab: nullcontext())
-    monkeypatch.setattr(command.clusters, "in_practice", lambda lab: True)
+    monkeypatch.setattr(command.clusters, "is_practice_cluster", lambda lab: True)
     command.check.callback.__wrapped__(service.get_current_lab(), explain=False, stay=True)
     assert "odesa is solved already" in capsys.readouterr().out and course.asked == ["judge"]
 

@@ -356,7 +356,9 @@ def test_the_strip_tells_an_outage_from_a_time_without_requests(lab):
     visitor, now = Visitor(lab), time.monotonic()
     visitor.samples.extend([(now - 90, "old"), (now - 31, "a"), (now - 30, ""), (now, "b")])
     seen = {"virtual_ip": "x", "addresses": {"x": []}, "reporter": "a"}
-    strip = visitor.strip(seen | {"resources": {"ClusterIP": [], "WebSite": []}})
+    strip = visitor.update_strip(seen | {"resources": {"ClusterIP": [], "WebSite": []}})
     assert [one for one in strip if one is not None] == ["a", "", "", "", "b"]
     assert len(strip) == 60 and strip[45] is None
-    assert set(visitor.strip(seen | {"resources": {"ClusterIP": []}})) == {None}  # chapter 04
+    assert set(visitor.update_strip(seen | {"resources": {"ClusterIP": []}})) == {
+        None
+    }  # chapter 04
