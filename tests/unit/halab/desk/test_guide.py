@@ -257,7 +257,7 @@ def test_going_back_on_the_puzzles_cluster_names_no_chapter_that_the_student_ski
 def test_a_run_leaves_a_chapter_as_ours_only_with_our_notebooks(student, chapter, notebooks):
     bookmarks.write(student.paths, Bookmark(built=FOUR))
     with patch.object(chain.saved_clusters, "read_maker", return_value="a run"):
-        chain.Run._record(SimpleNamespace(lab=student.lab, notebooks=notebooks), chapter)
+        chain.Run._write_bookmark(SimpleNamespace(lab=student.lab, notebooks=notebooks), chapter)
     assert ClusterAssessment(student.lab, outlines.read(FOUR)).is_solved_by_halab
     assert ClusterAssessment(student.lab, outlines.read(chapter)).is_solved_by_halab == (
         not notebooks
