@@ -42,6 +42,7 @@ def _count_forwarded(lab: Lab) -> int:
 
 def _observe_request(watch: Watch) -> dict[str, Fact]:
     """Return the answers to the prediction about a node's request to the outside."""
+    # `watch.prepared` is the count from before the cell ran.
     was_forwarded = _count_forwarded(watch.lab) != watch.prepared
     how_we_know = "The kernel counts what it forwards, and nstat shows that counter."
     why = "The server has no route to a private address." if was_forwarded else "Nothing has left."

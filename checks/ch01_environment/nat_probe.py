@@ -48,9 +48,8 @@ def _probe_all_pairs(lab: Lab) -> dict[str, str]:
 
 def _probe_source(source: str, destination: str, kind: int, port: int, bridge: str) -> str:
     """Send a packet, and return the source address that it has on the bridge."""
-    unique_ttl = random.randrange(
-        129, 255
-    )  # no other packet has such a TTL, and NAT leaves it alone
+    # We recognize our packet by its TTL: no other packet has such a one, and NAT leaves it alone.
+    unique_ttl = random.randrange(129, 255)
     with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as tap:
         tap.bind((bridge, ETH_P_ALL))
         tap.setblocking(False)

@@ -41,7 +41,11 @@ def find_lost(lab: Lab) -> dict[str, list[str]]:
 
 
 def _probe_once(lab: Lab) -> set[tuple[str, str]]:
-    """Send test packets between all nodes, and return (port, sender) where they got lost."""
+    """Send test packets between all nodes, and return (port, sender) where they got lost.
+
+    In each round, every node sends `COUNT` packets to a different receiver. They count as lost if
+    the receiver's counters of UDP packets grow by less than half of that.
+    """
     sockets = lab.each(_read_socket)
     names = [node.name for node in lab]
     failures = set()
@@ -49,14 +53,14 @@ def _probe_once(lab: Lab) -> set[tuple[str, str]]:
         # Each node sends to one other node, and gets packets from one.
         receivers = dict(zip(names, names[distance:] + names[:distance], strict=True))
         commands = {name: quote(SEND, *sockets[other]) for name, other in receivers.items()}
-        before = lab.each(lambda node: _read_number(node, DELIVERED))
+        delivered_before = lab.each(lambda node: _read_number(node, DELIVERED))
         _run_each(lab, commands)
         waiting = lab.each(lambda node: _read_number(node, WAITING))
-        after = lab.each(lambda node: _read_number(node, DELIVERED))
+        delivered_after = lab.each(lambda node: _read_number(node, DELIVERED))
         for name, other in receivers.items():
             # What goes to a loopback address comes back to its sender, and is counted there.
             is_loopback = sockets[other][0].startswith("127.")
-            arrived = after[other] - before[other] + waiting[other]
+            arrived = delivered_after[other] - delivered_before[other] + waiting[other]
             if is_loopback or arrived < COUNT / 2:
                 failures.add((f"UDP port {sockets[other][1]} of {other}", name))
     return failures

@@ -103,7 +103,8 @@ def explain_hindrance(lab: Lab, effect: str, advice: str) -> Finding:
     may_be_planted = (
         "`maintenance-mode=" in advice and lab.nodes[0].run("test -e %s", trouble.mark_path).ok
     )
-    # The mark of the diagnosis stays for good, so resources tell us that the chapter is over.
+    # The file that marks the diagnosis as begun is never removed. But this chapter has no
+    # resources, so a cluster that has some is past the diagnosis, and may be told the cause.
     if may_be_planted and not pacemaker.status(lab.nodes[0]).resources:
         advice = (
             "your colleague's change is still there, and it affects the whole cluster: read all of "

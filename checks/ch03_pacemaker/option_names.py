@@ -27,14 +27,15 @@ def list_unknown(node: Shell, cib: Element) -> list[str]:
         known |= _list_parameters(pacemaker.parse(description, "resource-agent"))
     unknown = []
     in_further_sets = set()
-    for values in cib.iterfind("./configuration/crm_config/*[@id]"):
-        if values.get("id") != "cib-bootstrap-options":
-            in_further_sets |= {pair.get("name") for pair in values}
+    for property_set in cib.iterfind("./configuration/crm_config/*[@id]"):
+        if property_set.get("id") != "cib-bootstrap-options":
+            in_further_sets |= {pair.get("name") for pair in property_set}
     for name in _list_names(cib, "crm_config") - known:
-        described = add_closest_match(name, known)
+        with_suggestion = add_closest_match(name, known)
         # Agents and tools keep values of their own in further sets, such as `mysql_replication`.
-        if name not in in_further_sets or described != name:
-            unknown.append(described)
+        # So a name in such a set counts only if it resembles a known one, which suggests a typo.
+        if name not in in_further_sets or with_suggestion != name:
+            unknown.append(with_suggestion)
 
     # Pacemaker 2.1.5 has no such list.
     answer = node.run("crm_resource --list-options=primitive --all --output-as=xml")

@@ -1,7 +1,9 @@
 """Compare the backup of chapter 10 with the configuration in force.
 
-Ids and the order of settings play no part. Neither does what the rest of the chapter changes after
-the backup: a standby that has ended, or the answer to its diagnosis.
+Each of the two becomes a set of short texts, one for each setting, and these sets are compared. So
+the order of settings plays no part, and neither do ids, except for names such as a resource's. We
+also leave out what the rest of the chapter changes after the backup: a standby that has ended, or
+the answer to its diagnosis.
 """
 
 import re
@@ -11,12 +13,13 @@ from halab.cluster.pacemaker import Element
 from halab.cluster.redaction import redact_line, redact_parameters
 from halab.core.errors import StudentError
 
-#: Elements whose id is a name that means something.
+#: Elements whose id is a name that the administrator has chosen. Tools generate the other ids.
+#: `role` is the element in an `acl_target` or `acl_group` that grants it the `acl_role` of that id.
 NAMED = ("primitive", "template", "group", "clone", "acl_role", "acl_target", "acl_group", "role")
 #: Pacemaker and its tools write the first four by themselves. The chapter's diagnosis exercise
 #: changes `host_list` of the resource Ping.
 IGNORED = ("dc-version", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh", "host_list")
-#: What tools leave behind when a standby, a maintenance or a stop has ended.
+#: Settings that count only while they are true. Tools leave them behind with a value such as `off`.
 SWITCHED_OFF = ("standby", "maintenance", "maintenance-mode")
 #: Settings that say the same as no setting.
 DEFAULTS = {("target-role", "started"), ("is-managed", "true"), ("startup-fencing", "true")}
@@ -32,7 +35,7 @@ def describe_differences(text: str, cib: Element) -> str:
         try:
             backup = pacemaker.parse(text, root)
             break
-        except StudentError:
+        except StudentError:  # a backup may have either of the two root elements
             continue
     else:
         return "no XML of a whole configuration"
@@ -71,7 +74,20 @@ def list_settings(root: Element) -> set[str]:
 
 
 def _collect(parent: Element, place: str, settings: set[str]) -> None:
-    """Add to `settings` a text for each element below `parent`. Each begins with `place`."""
+    """Add to `settings` a text for each setting in the descendants of `parent`.
+
+    `place` says where `parent` is, such as `crm_config` or `primitive Downloads`. An nvpair becomes
+    that place and `NAME=VALUE`, such as `primitive Downloads port=8000`. Any other element passes a
+    place on to its children, in one of three ways:
+
+    An element in `NAMED` starts a new place with its tag and id. Only a granted `role` keeps the
+    old place in front, because the text must say which user has it.
+
+    Another element with attributes, such as an `op`, adds its tag and attributes to the place. So
+    does an alert's filter `select_…`, which means something even without attributes.
+
+    A mere container, such as `instance_attributes`, passes the place on unchanged.
+    """
     for element in parent:
         if LAMP in (element.get("id"), element.get("rsc")):
             continue
@@ -80,17 +96,18 @@ def _collect(parent: Element, place: str, settings: set[str]) -> None:
             if _is_relevant(name, value):
                 settings.add(f"{place} {name}={value}")
             continue
-        words = [f"{key!s}={value!s}" for key, value in sorted(element.items()) if key != "id"]
-        below = " ".join([place, *words])
+        attributes = [f"{key!s}={value!s}" for key, value in sorted(element.items()) if key != "id"]
+        child_place = " ".join([place, *attributes])
         if element.tag in NAMED:
             name = f"{element.tag} {element.get('id')}"
-            below = f"{place} {name}" if element.tag == "role" else name
+            child_place = f"{place} {name}" if element.tag == "role" else name
+            # The members of a group keep their order, because they start in that order.
             members = [str(member.get("id")) for member in element.iterfind("primitive")]
-            settings.add(" ".join([below, *words, *members]))
-        elif words or str(element.tag).startswith("select_"):
-            below = " ".join([place, str(element.tag), *words])
-            settings.add(below)
-        _collect(element, below, settings)
+            settings.add(" ".join([child_place, *attributes, *members]))
+        elif attributes or str(element.tag).startswith("select_"):
+            child_place = " ".join([place, str(element.tag), *attributes])
+            settings.add(child_place)
+        _collect(element, child_place, settings)
 
 
 def _is_relevant(name: str, value: str) -> bool:

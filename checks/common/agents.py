@@ -116,8 +116,8 @@ def run_isolated(node: Node, resource: str, parameters: Mapping[str, str], scrip
         f"FETCH={FETCH}",
     ]
     command = FACT_CACHE.declare(quote(f"env {'%s ' * len(variables)}{ISOLATED}", *variables))
-    answer = node.run(command, input=(PREPARE + script).encode(), timeout=3 * AGENT_TIMEOUT)
-    first_line, _, rest = answer.stdout.partition("\n")
+    result = node.run(command, input=(PREPARE + script).encode(), timeout=3 * AGENT_TIMEOUT)
+    first_line, _, rest = result.stdout.partition("\n")
     if first_line != "prepared":
-        raise LabError(f"a trial of {resource} can be isolated on {node.name}", answer.stderr)
-    return replace(answer, stdout=rest)
+        raise LabError(f"a trial of {resource} can be isolated on {node.name}", result.stderr)
+    return replace(result, stdout=rest)

@@ -89,7 +89,7 @@ def test_every_node_could_serve(lab: Lab, status_page: bool = True) -> None:
 
     def find_obstacle(node: Node) -> str:
         """Return the first thing that would keep the node from serving; empty if there is none."""
-        site = parameters[node.name]
+        site_parameters = parameters[node.name]
         listener = node.run(LISTENERS).stdout.strip()
         if listener and node.name not in holders:
             explain_unless_diagnosis(
@@ -99,12 +99,15 @@ def test_every_node_could_serve(lab: Lab, status_page: bool = True) -> None:
         if is_filtered(node.address, 80):
             explain_unless_diagnosis(node, lambda: apache_findings.explain_lost_requests(node))
             return "it drops requests to port 80"
-        answer = agents.try_apache(node, site)
-        status = answer.stdout.partition("\n")[0]
+        # The trial's output begins with the HTTP status. It is empty if Apache gave no answer.
+        trial = agents.try_apache(node, site_parameters)
+        status = trial.stdout.partition("\n")[0]
         if status == "200":
             working.add(node)
-            lacks_page = status_page and agents.lacks_status_page(node, site)
-            explainers[node] = lambda: apache_findings.explain_wrong_statusurl(node, site)
+            lacks_page = status_page and agents.lacks_status_page(node, site_parameters)
+            explainers[node] = lambda: apache_findings.explain_wrong_statusurl(
+                node, site_parameters
+            )
             return "its statusurl gives no status page" if lacks_page else ""
         if status:
             wrong = f"Apache on {node.name} would answer with status {status}, not with the page."
@@ -112,10 +115,12 @@ def test_every_node_could_serve(lab: Lab, status_page: bool = True) -> None:
                 node, lambda: apache_findings.explain_wrong_page(node, wrong, working)
             )
             return f"status {status}"
-        error = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0]) or "no answer"
+        error = BEFORE_ERROR.sub("", trial.stderr.partition("\n")[0]) or "no answer"
         error = BEFORE_CLIENT_ERROR.sub("", error)
-        if answer.status == agents.NOT_STARTED:
-            explainers[node] = lambda: apache_findings.explain_start_error(node, site, error)
+        if trial.status == agents.NOT_STARTED:
+            explainers[node] = lambda: apache_findings.explain_start_error(
+                node, site_parameters, error
+            )
             return f"the agent's start fails: {error}"
         if "refused" in error:
             refusal = f"Apache on {node.name} would refuse connections to the virtual IP."
@@ -140,7 +145,7 @@ def _read_site_parameters(lab: Lab) -> dict[str, dict[str, str]]:
     """Return node -> WebSite's parameters there, according to the first node that answers."""
     parameters: dict[str, dict[str, str]] = {node.name: {} for node in lab}
     for node in lab:
-        with suppress(HalabError):
+        with suppress(HalabError):  # this node does not answer, so ask the next
             cib = pacemaker.cib(node)
             for name in parameters:
                 resources = effective.resources(node, cib, name)

@@ -28,14 +28,14 @@ BOOTED = "systemctl is-system-running --wait"
 
 def parse_only_obstacle(jobs: str) -> str | None:
     """Return the unit that corosync waits for, if no other starts. `jobs` is from `JOBS`."""
-    after, _, table = jobs.partition("\n")
+    ordered_after, _, job_lines = jobs.partition("\n")
     states = {}
-    for line in table.splitlines():
+    for line in job_lines.splitlines():
         match line.split():
             case [_job_id, unit, "start", state]:
                 states[unit] = state
     running = [unit for unit in states if states[unit] == "running"]
-    awaited = [unit for unit in states if unit in after.split()]
+    awaited = [unit for unit in states if unit in ordered_after.split()]
     if states.get("corosync.service") == "waiting" and len(running) == 1 and awaited == running:
         return running[0]
     return None

@@ -36,6 +36,8 @@ def wait_for(
 
     After `patience` seconds, give up as soon as the cluster has settled without that state.
     """
+    # The judge, if there is one, tells whether the cluster has come to rest, so that a longer wait
+    # would change nothing.
     judge, patient_until = settled.make_judge(), time.monotonic() + patience
 
     def is_hopeless(answer: object) -> bool:
@@ -78,7 +80,9 @@ def standby_all_but(lab: Lab, *allowed: Node) -> Iterator[None]:
 def crash(lab: Lab, victim: Node, heir: Node, serves: Callable[[Node], bool]) -> str:
     """Kill corosync on a node. Return the first thing that did not happen; empty if all did.
 
-    The node keeps its resources until it is fenced, so only real fencing ends this well.
+    The `victim` must be fenced, the `heir` must take over, and the victim must join again. `serves`
+    tells whether a node has the service. The victim keeps its resources until it is fenced, so only
+    real fencing ends this well.
     """
     pid_before = lab.hypervisor.pid(victim.name)
 
@@ -115,7 +119,7 @@ def _power_cycle(victim: Node, peer: Node, *, was_fenced: bool) -> None:
             peer.run("stonith_admin --confirm %s", victim.name, timeout=WAITS["fact"])
     with suppress(HalabError):  # the device may start it at this moment
         victim.start()
-    with suppress(HalabError):
+    with suppress(HalabError):  # a failed cleanup must not hide the drill's result
         victim.wait_for_ssh()
         victim.run(boot_delay.BOOTED, timeout=WAITS["boot"])
 

@@ -18,7 +18,7 @@ def blame_settings(sentence: str, advice: str) -> Finding:
     """
     hint, _, more = advice.partition("\n")
     settings = hint.removesuffix(causes.IS_THE_CAUSE).removeprefix(causes.ARE_THE_CAUSE)
-    if settings != hint:
+    if settings != hint:  # one of the two phrases was there, so the advice names settings
         sentence = f"{sentence.rstrip('.')}, because of {listed(settings.split('; '))}."
         which = "the wrong one of these" if "; " in settings else "that setting"
         hint = f"correct or remove {which}"

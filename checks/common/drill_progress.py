@@ -22,7 +22,8 @@ from halab.lab.observations import Observer
 
 #: Seconds between two requests, and between two observations, of a probe that only draws.
 POLL = 0.25
-#: How a step ends that reports a result. The other steps are marks of the timeline.
+#: Matches a step that reports a result, such as "the node is fenced after 9 s". All other steps
+#: say what the drill is doing, and become marks on the timeline.
 RESULT = re.compile(r" after \d+ s$")
 
 
@@ -41,7 +42,11 @@ def offer_timeline(history: History) -> None:
 
 @contextmanager
 def offer_timelines() -> Iterator[None]:
-    """Offer the timeline of each client that ends in this block, with the steps as its marks."""
+    """Offer the student a timeline for each probe that ends in this block.
+
+    A probe is a client that keeps asking for the page. If it has set no marks of its own, the
+    progress steps that were reported while it ran become its marks.
+    """
     if not progress_events.listeners:
         yield
         return
@@ -58,13 +63,15 @@ def offer_timelines() -> Iterator[None]:
             yield
     finally:
         probe.collectors.pop()
-    for zero, history in recorded:
-        marks = [(at - zero, text) for at, text in steps if 0 <= at - zero <= history.end]
+    for started_at, history in recorded:
+        marks = [
+            (at - started_at, text) for at, text in steps if 0 <= at - started_at <= history.end
+        ]
         offer_timeline(replace(history, marks=history.marks or marks))
 
 
 class _TimelineProbe(probe.Probe):
-    """A slow probe whose answers are no evidence."""
+    """A slow probe that only feeds the timeline. A grading does not record what it sees."""
 
     def __init__(self, lab: Lab) -> None:
         super().__init__(lab, every=POLL, after=0, holders=True)

@@ -25,7 +25,11 @@ class Verdicts:
 
 
 def run_drill[T](drill: Callable[[Lab], T], lab: Lab, kind: type[T]) -> T:
-    """Run a drill for a check. The evidence keeps its result, so that a regrade needs no lab."""
+    """Run a drill for a check, and return its result, whose type is `kind`.
+
+    The grading's record of answers keeps only that result, under the name of the function `drill`.
+    A later regrade reads it from there, and needs no lab.
+    """
 
     def run() -> T:
         with answers.recording.paused(), full_waits(), drill_progress.offer_timelines():

@@ -127,8 +127,8 @@ def skip_if_done(test: str, reason: str, count: int | None = None) -> Experiment
     """
 
     def skip(lab: Lab) -> str:
-        answers = lab.each(lambda node: node.run(test).ok, lab.nodes[:count])
-        return reason if all(answers.values()) else ""
+        is_done_by_node = lab.each(lambda node: node.run(test).ok, lab.nodes[:count])
+        return reason if all(is_done_by_node.values()) else ""
 
     return Look(skip=skip, continues=True)
 

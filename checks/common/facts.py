@@ -70,7 +70,7 @@ def find_boot_problem(node: Node, unit: str) -> str:
     """Return what keeps a unit from running after the next boot; empty if nothing does."""
     output, _, rest = node.run(SHOW_BOOT, unit, unit).stdout.partition("\n\n")
     properties = dict(line.partition("=")[::2] for line in output.splitlines())
-    target, *starters = rest.split()
+    target, *starters = rest.split()  # the boot's target, then every unit that pulls this one in
     name = unit.removesuffix(".service")
 
     def report_not_running(
@@ -146,12 +146,12 @@ def find_starting_units(node: Node, unit: str, *, besides: str = "") -> set[str]
         return name != besides and not name.endswith(".socket")
 
     units: set[str] = set()
-    new = {unit}
-    while new:
-        units |= new
-        show = f"systemctl show -P {STARTED_BY} --" + " %s" * len(new)
-        starters = set(node.run(show, *sorted(new)).stdout.split())
-        new = {name for name in starters - units if acts_at_once(name)}
+    newly_found = {unit}
+    while newly_found:
+        units |= newly_found
+        show = f"systemctl show -P {STARTED_BY} --" + " %s" * len(newly_found)
+        starters = set(node.run(show, *sorted(newly_found)).stdout.split())
+        newly_found = {name for name in starters - units if acts_at_once(name)}
     return units - {unit}
 
 

@@ -22,7 +22,8 @@ def compute_device_delay(params: dict[str, str], target: str) -> int:
             base = value
             break
     wait = pacemaker.parse_duration(base) // 1000
-    # A random delay stays below its maximum, and the maximum also limits the base.
+    # With a maximum, the delay is random and stays below it: at most 9 s for `pcmk_delay_max=10`.
+    # A base that reaches the maximum leaves nothing to chance, and is cut down to the maximum.
     if maximum := pacemaker.parse_duration(params.get("pcmk_delay_max", "")) // 1000:
         wait = maximum - 1 if wait < maximum else maximum
     agent_delay = re.match(r"\s*([0-9]{1,9})", params.get("delay", ""))

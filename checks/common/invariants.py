@@ -101,14 +101,14 @@ def test_runs_with_the_address(lab: Lab) -> None:
 
     def observe() -> dict[str, list[str]]:
         holders = holder_names(lab)
-        runs = lab.each(lambda node: node.runs("apache2"))
-        answers = lab.each(lambda node: is_listening(node.address, 80))
+        runs_apache = lab.each(lambda node: node.runs("apache2"))
+        listens_on_80 = lab.each(lambda node: is_listening(node.address, 80))
         return {
-            "Apache on": [name for name, is_running in runs.items() if is_running],
+            "Apache on": [name for name, is_running in runs_apache.items() if is_running],
             "the address on": holders,
             "others that answer HTTP": [
                 name
-                for name, is_listening in answers.items()
+                for name, is_listening in listens_on_80.items()
                 if is_listening and name not in holders
             ],
         }

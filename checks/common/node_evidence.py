@@ -30,7 +30,8 @@ def read_corosync_error(node: Node) -> str:
     for options in ("--priority=err", f"--priority=warning --grep='{KEEPS_OUT}'"):
         lines = _read_journal(node, "corosync", f"--since=-15s {options}")
         if lines:
-            return min(lines)  # the same line, wherever these seconds begin
+            # Take the first by the alphabet, so that the result does not depend on when we ask.
+            return min(lines)
     return ""
 
 

@@ -34,7 +34,11 @@ class Outage:
     unnoticed: float | None = None
 
     def work(self, waited: float) -> float:
-        """Return the seconds that an idle machine would have needed besides this wait."""
+        """Return the seconds that the cluster would have worked on an idle machine.
+
+        `waited` are the seconds of the gap in which it only waited for timeouts and delays. The
+        rest is divided by the load: a gap of 16 s with 10 s of waiting gives 2 s at a load of 3.
+        """
         return max(LEAST_WORK, (self.gap - waited) / max(1.0, self.load))
 
 

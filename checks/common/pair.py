@@ -1,4 +1,8 @@
-"""The two-node cluster of chapters 14 and 15: its members, and who would win a fence race."""
+"""The two-node cluster of chapters 14 and 15: its members, and who would win a fence race.
+
+In a fence race, two nodes that have lost each other both ask for the other to be fenced. The server
+is the member that has the web site, and the spare is the other one.
+"""
 
 import copy
 from dataclasses import replace
@@ -191,38 +195,47 @@ def read_priority_delay(node: Node, cib: Element) -> int:
 
 
 def compute_device_delays(node: Node, cib: Element) -> tuple[int, int]:
-    """Return the least and the most seconds that devices wait when this node fences its peer."""
+    """Return the least and the most seconds that devices wait when this node fences its peer.
+
+    The two differ only if `pcmk_delay_max` makes the delay random.
+    """
     devices, target = stonith.read_devices(node), get_peer(node).name
-    fixed = {
+    without_random_delay = {
         name: replace(device, params=device.params | {"pcmk_delay_max": ""})
         for name, device in devices.items()
     }
     most = compute_fence_delay(node, cib, devices, target)
-    return min(most, compute_fence_delay(node, cib, fixed, target)), most
+    return min(most, compute_fence_delay(node, cib, without_random_delay, target)), most
 
 
 def find_head_start_problem(server: Node, cib: Element) -> str:
     """Return why luck would decide a fence race while this node serves; empty if it would not.
 
-    Fixed delays are left to the drill, which lets each node serve.
+    The server's head start is how much longer the spare waits before it fences. At worst, that is
+    the priority delay plus the spare's shortest device delay, minus the server's longest one. It
+    must exceed `HANDICAP`. Fixed device delays alone are left to the drill, which lets each node
+    serve.
     """
-    spare, delay = get_peer(server), read_priority_delay(server, cib)
+    spare, priority_delay = get_peer(server), read_priority_delay(server, cib)
     least, most = compute_device_delays(server, cib)
-    if not delay and least == most:
+    if not priority_delay and least == most:
         return ""
     least_of_spare, _ = compute_device_delays(spare, cib)
-    lead = delay + least_of_spare - most  # the serving node's head start at worst
-    if lead <= HANDICAP:
+    head_start = priority_delay + least_of_spare - most  # the serving node's head start at worst
+    if head_start <= HANDICAP:
         if least < most:
             return Problem(
                 f"the device waits at random for up to {most} s, so luck may decide",
                 f"remove `pcmk_delay_max` from the device; {USE_PRIORITY_DELAY}",
             )
         return Problem(
-            f"a head start of {lead} s is too short for a request that is {HANDICAP} s late",
+            f"a head start of {head_start} s is too short for a request that is {HANDICAP} s late",
             f"raise `priority-fencing-delay`, so that the head start is well above {HANDICAP} s",
         )
-    if delay and cib.find("./configuration//meta_attributes/nvpair[@name='priority']") is None:
+    if (
+        priority_delay
+        and cib.find("./configuration//meta_attributes/nvpair[@name='priority']") is None
+    ):
         observed = "no resource has a priority, so neither node would wait"
         return Problem(
             observed,
@@ -236,8 +249,11 @@ def find_head_start_problem(server: Node, cib: Element) -> str:
         server, cib, {ADDRESS: server.name} | dict.fromkeys(devices, spare.name)
     )
     graph = scheduler.compute_graph(server, state, "--quorum", "true", "--node-fail", server.name)
+    # In this simulation the spare fences the server. That action must carry the priority delay.
     fences = graph.iterfind(".//crm_event[@operation='stonith']/attributes")
-    if not delay or any(int(fence.get("CRM_meta_priority_fencing_delay", "0")) for fence in fences):
+    if not priority_delay or any(
+        int(fence.get("CRM_meta_priority_fencing_delay", "0")) for fence in fences
+    ):
         return ""
     return (
         f"if {server.name} serves and {spare.name} runs {' and '.join(devices)}, "

@@ -23,8 +23,10 @@ def copy_as_managed(cib: Element) -> Element:
 
 def find_unmonitored_roles(node: Node, cib: Element, resource: str = "Db") -> dict[str, bool | str]:
     """Return role -> why the cluster would not notice that a server in this role dies."""
-    free = scheduler.copy_without_constraints(scheduler.all_restarted(copy_as_managed(cib)))
-    graph = scheduler.compute_graph(node, copy_with_primary(free, node.name, resource))
+    unconstrained = scheduler.copy_without_constraints(
+        scheduler.all_restarted(copy_as_managed(cib))
+    )
+    graph = scheduler.compute_graph(node, copy_with_primary(unconstrained, node.name, resource))
     flaws = {}
     # This node is the primary in the graph, so the actions on all others are those of standbys.
     for role, promoted in (("Promoted", True), ("Unpromoted", False)):

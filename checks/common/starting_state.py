@@ -29,6 +29,7 @@ def confirm_start_over(lab: Lab, has_work: str) -> None:
     if not questions.is_interactive() and not batch_runs.is_on_students_cluster(lab):
         return
     running = tuple(node for node in lab if node.answers)
+    # The bookmark is halab's record of how far the student has come in the course.
     has_moved_on = bookmarks.read(lab.settings.paths).has_left(exercises.this_kernel.chapter)
     may_have_work = questions.is_interactive() and (has_moved_on or not running)
     # Ask the nodes only if the bookmark does not answer the question already.

@@ -169,7 +169,7 @@ def read_power_state(node: Shell, device: Device, target: str) -> str:
     try:
         try:
             answer = node.run(agent, input=request, timeout=10)
-        except DeadlinePassed:  # a request that meets the device's monitor may get lost
+        except DeadlinePassed:  # a request may get lost while the device's monitor runs, so retry
             answer = node.run(agent, input=request, timeout=20)
     except DeadlinePassed:  # with a wrong key or address, fence_xvm waits for 30 s
         if machine_load.is_overloaded():

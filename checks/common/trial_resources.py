@@ -27,18 +27,22 @@ def list_hindrances(node: Shell, cib: Element, places: list[str]) -> list[str]:
     `places` are names of nodes: each must start a new resource. Fencing plays no part. Raises as
     `scheduler.compute_graph` does.
     """
-    added = _add_trials(cib, places)
-    graph = scheduler.compute_graph(node, added)
+    with_trials = _add_trials(cib, places)
+    graph = scheduler.compute_graph(node, with_trials)
     started = {op.node for op in scheduler.read_graph(graph).operations if _is_trial(op, "start")}
     problems = []
-    idle = [place for place in places if place not in started]
-    if idle:
-        problems.append(f"a new resource does not start on {', '.join(idle)}")
+    not_started_on = [place for place in places if place not in started]
+    if not_started_on:
+        problems.append(f"a new resource does not start on {', '.join(not_started_on)}")
     if started and not graph.findall(f".//rsc_op[@operation_key='{TRIAL}{places[0]}_monitor_0']"):
         problems.append("pacemaker does not ask the nodes whether a new resource already runs")
     if started:
-        deleted = _delete_trials(scheduler.apply_transition(node, added))
-        stops = [op for op in scheduler.simulate(node, deleted).operations if _is_trial(op, "stop")]
+        after_deletion = _delete_trials(scheduler.apply_transition(node, with_trials))
+        stops = [
+            op
+            for op in scheduler.simulate(node, after_deletion).operations
+            if _is_trial(op, "stop")
+        ]
         if not stops:
             problems.append("a deleted resource goes on running")
     return problems
@@ -53,12 +57,12 @@ def list_kept_without_quorum(
     each resource runs now. Raises StudentError if the scheduler fails.
     """
     place = next(cib.iterfind("./configuration/nodes/node")).get("uname", "")
-    added = _add_trials(cib, [place])
+    with_trial = _add_trials(cib, [place])
     for option, value in HARMLESS_OPTIONS.items():
-        scheduler.set_option(added, option, value)
-    alone = scheduler.copy_without_quorum(scheduler.apply_transition(node, added))
-    after = scheduler.simulate(node, alone).after({**running, TRIAL + place: place})
-    kept = [name for name, where in after.items() if where]
+        scheduler.set_option(with_trial, option, value)
+    without_quorum = scheduler.copy_without_quorum(scheduler.apply_transition(node, with_trial))
+    final_places = scheduler.simulate(node, without_quorum).after({**running, TRIAL + place: place})
+    kept = [name for name, where in final_places.items() if where]
     return ["a new resource" if name.startswith(TRIAL) else name for name in kept]
 
 
