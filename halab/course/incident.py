@@ -71,7 +71,7 @@ def leave() -> None:
 
 
 def _run(action: str, *arguments: str) -> None:
-    """Run `halab incident ACTION`, and turn a failure's exit status into the matching error."""
+    """Run an action of `halab incident`, and turn a failure into the matching error."""
     status = run_halab("incident", action, *arguments)
     if not status:
         return

@@ -80,7 +80,7 @@ class Rehearsal:
         lab, service = self._lab, self._service
         reader = SideEffectReader(lab, service)
         if home is not node:
-            progress_events.say(f"moving the service to {node.name}")
+            progress_events.report_step(f"moving the service to {node.name}")
         result = None
         with placement.service_on(node, service) as moves_afterwards:
             problems = self._list_problems_of_move(reader, node) if home is not node else []

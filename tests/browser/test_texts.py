@@ -22,7 +22,7 @@ CELLS = {
     " + find('emden').ticket)",
     "hints": "text_layout.lay_out_prose('\\n\\n'.join(find('aarhus').hints))",
     "debriefing": "debriefings.lay_out(STORED)",
-    "specification": "exam.formatted(exam.specification(Settings()))",
+    "specification": "exam.lay_out_specification(exam.draw_specification(Settings()))",
     "markup": "debriefings.lay_out(WITH_MARKUP)",
     # This proves that MathJax is at work on the page.
     "formula": "from IPython.display import HTML; HTML('$x$')",
