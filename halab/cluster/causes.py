@@ -170,6 +170,7 @@ def _describe_nvpair(pair: Element) -> tuple[str, str] | None:
     sibling_names = [
         other.get("name") for other in _get_parent(attribute_set).iterfind("./*/nvpair")
     ]
+    # If several sets of this owner have the name, the command must say which set it means.
     set_option = f" --set-name {attribute_set.get('id')}" if sibling_names.count(name) > 1 else ""
     for section in ("crm_config", "rsc_defaults", "op_defaults"):
         if section in ancestors:

@@ -99,9 +99,8 @@ def remove(configuration: Element, names: Collection[str]) -> None:
     doomed |= {
         name for name, element in current_objects.items() if element.get("template") in doomed
     }
-    for name, element in reversed(
-        current_objects.items()
-    ):  # groups before the clones that contain them
+    # In reverse order, a group comes before the clone that contains it.
+    for name, element in reversed(current_objects.items()):
         members = {member.get("id") for member in element if member.tag in MEMBER_TAGS}
         if members & doomed and len(members - doomed) < 2:
             doomed.add(name)

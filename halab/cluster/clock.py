@@ -46,5 +46,6 @@ def _measure_offset() -> float:
     readings = []
     for _ in range(3):
         before, wall, after = time.monotonic(), time.time(), time.monotonic()
+        # (how long the reading took, the offset): `min` then picks the quickest reading.
         readings.append((after - before, wall - before))
     return min(readings)[1]

@@ -415,7 +415,8 @@ def parse_sockets(answer: str) -> list[tuple[str, str]]:
 def compare_settings(started: dict[str, str], running: dict[str, str]) -> dict[str, str]:
     """Compare two results of `parse_settings`: option -> `X at the next start, Y now`.
 
-    Values that only follow from options are reported only if no option differs.
+    `started` is from a trial copy of corosync that has just read the file, and `running` from the
+    real one. Values that only follow from options are reported only if no option differs.
     """
     differences = {}
     for key in sorted({*started, *running}):

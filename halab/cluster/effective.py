@@ -235,6 +235,8 @@ def find_effective_locations(node: Shell, cib: Element, resource: str) -> list[s
             gains[node_name] = (*gains.get(node_name, ()), gain)
         return set(gains.values())
 
+    # A node's gains are a tuple with one number for each of its scores. So the set has a single
+    # tuple if the constraints treat all nodes alike, which is harmless unless they lower a score.
     combined_gains = compute_gains(constraints)
     are_nodes_equal = len(combined_gains) == 1
     if are_nodes_equal and min(combined_gains.pop()) >= 0:

@@ -146,6 +146,7 @@ def _list_outcomes(chains: dict[str, Chain], name: str, packet: dict[str, str]) 
         if verdict == "jump":  # a packet that returns from a jump goes on in this chain
             final_results = [result for result in results if result.verdict != "return"]
         outcomes += final_results
+        # Later rules matter only if this one may not match, or if its jump may return.
         if match == YES and final_results == results:
             return outcomes
     return [*outcomes, Outcome("return", "", name)]
@@ -153,6 +154,7 @@ def _list_outcomes(chains: dict[str, Chain], name: str, packet: dict[str, str]) 
 
 def _match_conditions(conditions: str, packet: dict[str, str]) -> int:
     """Return YES, NO or MAYBE: whether the packet meets all conditions of a rule."""
+    # Any text besides the conditions that we know is a condition that we cannot evaluate.
     result = MAYBE if CONDITION.sub("", conditions).strip() else YES
     for layer, key, negated, values in CONDITION.findall(conditions):
         if layer in ("tcp", "udp", "icmp", "ip6") and layer != packet["protocol"]:
@@ -166,9 +168,9 @@ def _match_conditions(conditions: str, packet: dict[str, str]) -> int:
                 _is_matching_value(key, actual, value)
                 for value in re.findall(r'[^\s,{}"]+', values)
             )
-        except ValueError:
+        except ValueError:  # a value that we cannot parse, such as a port's name
             return MAYBE
-        if is_listed == bool(negated):
+        if is_listed == bool(negated):  # listed after `!=`, or not listed without it
             return NO
     return result
 

@@ -187,7 +187,7 @@ def _read_cached(folders: tuple[Path, ...], contents: object) -> dict[str, Manif
         if path.parent != our_folder or path.name[:2] not in teacher_numbers
     ]
     manifests: dict[str, Manifest] = {}
-    previous = None
+    previous = None  # the chapter that the next one builds on, unless its manifest names another
     for notebook in sorted(notebooks, key=lambda path: path.name):
         original = notebook.with_stem(re.sub(r"-Copy\d+$", "", notebook.stem))
         if original != notebook and original in notebooks:  # JupyterLab's "Duplicate" made it

@@ -59,6 +59,7 @@ def merge_equal_rows(rows: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     """
     rows = list(dict.fromkeys(rows))
     texts = [text for _, text in rows]
+    # Rows with the same key are merged. For a node, the key is the text of the merged row.
     groups: dict[object, list[tuple[str, str]]] = {}
     for name, text in rows:
         key: object

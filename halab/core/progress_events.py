@@ -83,7 +83,7 @@ def connect_to_parent() -> Listener | None:
 def relay_from_child(env: dict[str, str], *other_fds: int) -> Iterator[dict[str, Any]]:
     """Yield Popen's `env` and `pass_fds` for a child, and publish its events in this process.
 
-    The child must end within the block. `others` are further descriptors that it inherits.
+    The child must end within the block. It also inherits the descriptors `other_fds`.
     """
     if not listeners:
         yield {"env": env, "pass_fds": other_fds}

@@ -138,7 +138,11 @@ def short_waits(longest: float = SHORT_WAIT) -> Iterator[None]:
 
 @contextmanager
 def full_waits() -> Iterator[None]:
-    """Give waits their full length in a check that injects a fault: recovery takes its time."""
+    """Give waits their full length in a check that injects a fault: recovery takes its time.
+
+    Checks run with a timeout scale that is multiplied by `CHECK_WAITS`. This block divides that
+    factor out again, and `eventually` ignores its `give_up` meanwhile.
+    """
     saved_scale = os.environ.get(SCALE_VARIABLE)
     os.environ[SCALE_VARIABLE] = str(seconds(1) / CHECK_WAITS)
     _recovering.set()

@@ -28,9 +28,11 @@ _last_number = 0
 
 
 def take_number() -> int:
-    """Return the counter's next value. It fits a 32-bit column.
+    """Return the number for the next write, which the user's command gets in $N.
 
-    It follows the clock, because a write of an earlier drill must not stand in for a lost one.
+    The numbers follow the clock in tenths of a second, so that they differ from those of an earlier
+    drill. Otherwise `verify` could find an old write, and miss that the new one is lost. They stay
+    small enough for a 32-bit column of a database.
     """
     global _last_number
     _last_number = max(_last_number + 1, int(time.time() * 10) % 2_000_000_000)
@@ -54,7 +56,7 @@ class CommandClient:
         number = take_number()
         try:
             result = self.node.run(RUN, number, self._command, timeout=TIMEOUT + 5, login=True)
-        except HalabError:  # its text would show the command
+        except HalabError:  # its text quotes the command, which may contain a password
             return Reply(f"no answer from {self.node.name}, where it runs", is_answer=False)
         if result.ok:
             self.acknowledged.append(number)

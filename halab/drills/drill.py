@@ -131,11 +131,16 @@ def run(
 def run_on_holder(
     lab: Lab, name: str, service: Service, *, hold: float = HOLD, limit: float | None = None
 ) -> DrillResult:
-    """Drill a service that `preflight` has accepted. The caller holds the lab, and keeps a note."""
+    """Inject the fault `name` on the node that holds the address, repair the cluster, and judge.
+
+    `preflight` must have accepted the service. The caller holds the lab's lock, and has entered
+    `record_drill`, so that the fault is undone even after a kill.
+    """
     fault = catalogue.find(name)
     probe = Probe(lab, holders=True, address=service.address, **vars(service.client))
     if not service.client.is_default:
         probe.timeout = PATIENCE
+    # If the network splits a pair of nodes, each tries to fence the other, and either may win.
     is_race = fault.breaks is Breaks.NETWORK and len(lab.nodes) == 2
     what = f"one node holds {service.address}"
     victim = lab.node(
@@ -158,10 +163,12 @@ def run_on_holder(
             raise
         except HalabError as caught:  # for example, a failed stop has got the node fenced
             error = caught
-        if len(probe.history.marks) == 1:
+        if len(probe.history.marks) == 1:  # an error has ended the block before its mark
             probe.mark("undone")
         drill_repair.bring_nodes_back(lab, victim if fault.breaks.may_fence else None)
         effects = reader.read()
+        # A failed or hanging action explains the error, and goes into the verdict. Without one,
+        # the lab itself has failed.
         if error and not (effects.failed or effects.hanging):
             raise error if isinstance(error, LabError) else LabError(error.one_line)
         if verdict.has_come_back(probe.history):
@@ -215,10 +222,10 @@ def _wait_for_service(
 
     A service that does not come back is no error here, because the verdict says so.
     """
-    injected = probe.clock
+    injected_at = probe.clock
 
     def is_back() -> bool:
-        server = probe.since(injected)
+        server = probe.since(injected_at)
         if not server or (fault.expected_on == "another" and server == victim.name):
             return False
         return not fault.describe_rest(victim, service)
@@ -227,16 +234,16 @@ def _wait_for_service(
         if not is_back():
             return False
         Event().wait(seconds(max(hold, verdict.LAST_SECONDS)))
-        share = verdict.measure_good_share(probe.history, probe.clock)
-        return share >= verdict.GOOD_SHARE and is_back()
+        good_share = verdict.measure_good_share(probe.history, probe.clock)
+        return good_share >= verdict.GOOD_SHARE and is_back()
 
     if fault.expected_on == "unaffected":  # its effect, if it has one, takes a while
         Event().wait(seconds(hold))
     patience = WAITS["failover"] if limit is None else limit + BEYOND_LIMIT
     with suppress(DeadlinePassed):
         eventually(stays_back, within=patience, every=0.2)
-    rest = fault.describe_rest(victim, service)
-    return [rest] if rest else []
+    still_broken = fault.describe_rest(victim, service)
+    return [still_broken] if still_broken else []
 
 
 def _read_history(probe: Probe, victim: Node, fault: Entry, service: Service) -> History:
@@ -262,7 +269,7 @@ def _measure(history: History, name: str, is_fencing_on: bool) -> Measurement:
         doubled_to_the_end=any(double.start <= end <= double.end for double in history.doubles),
         looks=len(history.observations),
         pause=round(find_longest_pause(history.observations), 3),
-        unknown=sum(len(seen.unknown) for seen in history.observations),
+        unknown=sum(len(observation.unknown) for observation in history.observations),
         victim=history.victim,
         holders=tuple(history.holders),
         predicted=sum(history.timeouts) if catalogue.FAULTS[name].is_silent else None,

@@ -19,7 +19,7 @@ lazy from halab.lab.node import Node
 
 #: Set in a drill and in its programs: the descriptor of the lock `LabPaths.drill_lock`.
 IN_DRILL = "_HALAB_DRILL"
-#: In place of a command: the node needs a whole repair.
+#: Stands in `DrillNote.owed` in place of a command, if the node needs `node_repair.repair`.
 REPAIR = ""
 _writing = Lock()
 
@@ -27,13 +27,14 @@ _writing = Lock()
 class DrillNote(BaseModel):
     """What was well before the drill, and what the drill has to undo."""
 
+    #: The work that breaks the cluster, for messages: "a drill" or "a check".
     by: str = Field(pattern=r"^[\w ]+$")
     reachable: list[str] = []
     healthy: list[str] = []
     had_failures: bool = True
     #: The nft tables of faults that somebody else has made.
     tables: list[str] = []
-    #: A node and a command for each change that lasts, the oldest first.
+    #: For each change that is not undone yet, the oldest first: (node, the command that undoes it).
     owed: list[tuple[str, str]] = []
     #: A node and a command for each undo that must succeed before the node joins again.
     before_joining: list[tuple[str, str]] = []
@@ -50,7 +51,11 @@ def read(paths: LabPaths) -> DrillNote | None:
 def record_undo(
     node: Node, command: str, *args: object, before_joining: bool = False
 ) -> Iterator[None]:
-    """Note the command that undoes the block, in case the block cannot do that itself."""
+    """Note the command that undoes the block, in case the block cannot do that itself.
+
+    The command is not run here. It leaves the note when the block ends normally. After an exception
+    or a kill it stays, and `halab.drills.drill_undo` runs it.
+    """
     if IN_DRILL not in os.environ:
         yield
         return

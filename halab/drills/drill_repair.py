@@ -31,8 +31,9 @@ def wait_for_actions(lab: Lab) -> None:
 def bring_nodes_back(lab: Lab, victim: Node | None) -> None:
     """Let all nodes be members again, and wait for the cluster. Its list of failures stays.
 
-    `victim` is the node whose daemons a fault may have damaged. Raises HalabError if a node does
-    not answer any more.
+    If the first try fails, restart the daemons of `victim`, wait for the cluster's actions, and try
+    once more. `victim` is the node whose daemons a fault may have damaged. Raises HalabError if a
+    node does not answer any more.
     """
     names = [node.name for node in lab]
     baseline = recovery.Baseline(
@@ -102,8 +103,9 @@ def find_problem(lab: Lab, service: Service) -> str:
 
 
 def _calculate_patience(node: Node) -> float:
+    """Return the seconds to wait for the cluster: its longest action timeout, and a margin."""
     cib = pacemaker.cib(node)
-    texts = [action.get("timeout", "") for action in cib.iter("op")]
-    texts.append(pacemaker.get_nvpairs(cib, "op_defaults").get("timeout", ""))
-    longest = max(pacemaker.parse_duration(text) / 1000 for text in texts)
-    return min(max(longest, DEFAULT_TIMEOUT) + BEYOND_TIMEOUT, LONGEST_WAIT)
+    timeouts = [action.get("timeout", "") for action in cib.iter("op")]
+    timeouts.append(pacemaker.get_nvpairs(cib, "op_defaults").get("timeout", ""))
+    longest_seconds = max(pacemaker.parse_duration(text) / 1000 for text in timeouts)
+    return min(max(longest_seconds, DEFAULT_TIMEOUT) + BEYOND_TIMEOUT, LONGEST_WAIT)

@@ -28,7 +28,8 @@ lazy from halab.lab.node import Node
 _DIGEST_COROSYNC_FILES = """{ systemctl cat corosync
 find %s /etc/corosync /etc/default/corosync /etc/hosts -type f -exec sha256sum {} +
 } | sha256sum"""
-#: The states of nodes in which corosync was seen to run with what its file says.
+#: A cache for `_differs_from_its_file`. Each entry is (node, digest of its files, running values)
+#: of a moment at which corosync ran with just what its file says.
 _in_force: set[tuple[str, str, str]] = set()
 
 
@@ -73,7 +74,7 @@ def heal(lab: Lab, *, settings: bool = True) -> None:
 
 
 def _load_corosync_files(lab: Lab) -> bool:
-    """Let corosync run with what is in its file on every node, and return whether it did not.
+    """Make corosync run with what its file says on every node. Return True if a node differed.
 
     A reload comes first. Nodes where it is not enough are restarted.
     Raises StudentError if corosync would not start with the file."""
@@ -115,31 +116,31 @@ def _verify(lab: Lab, within: str | float, *, settings: bool) -> None:
         """The problems, after a clean-up if there are any."""
         # Two samples: a clean-up starts its probes a moment later, and they may find that a
         # resource is gone.
-        left = stays(
+        problems = stays(
             lambda: list(list_problems(lab)),
-            lambda left: not left,
+            lambda problems: not problems,
             samples=2,
             every=seconds(0.5),
         )
-        if left:
+        if problems:
             with suppress(HalabError):
                 lab.each(restart_if_down)
                 _clean_up(lab, settings=settings)
-        return left
+        return problems
 
     try:
         eventually(
             clean_up_and_look,
-            lambda left: not left,
+            lambda problems: not problems,
             within=within,
             every=seconds(0.2),  # each poll is work for the nodes, more so for slow ones
             what="the cluster is healthy again",
             retry=(HalabError,),
         )
     except DeadlinePassed as passed:
-        left = "; ".join(passed.seen) if isinstance(passed.seen, list) else passed.seen
+        problems = "; ".join(passed.seen) if isinstance(passed.seen, list) else passed.seen
         raise DeadlinePassed(
-            "the cluster is healthy again", left, "halab reset 06, or halab down and halab run"
+            "the cluster is healthy again", problems, "halab reset 06, or halab down and halab run"
         ) from None
 
 
@@ -240,5 +241,5 @@ def _find_node_problem(node: Node) -> str:
     if state != "S_IDLE":
         return f"the DC is busy: {state}"
     cores = node.run(f"find {CORES} -name 'core*' -type f 2>/dev/null").stdout.split()
-    left = [*status.failures, *status.orphans, *status.unmanaged, *cores]
-    return find_cib_file_problem(node) or ", ".join(left)
+    leftovers = [*status.failures, *status.orphans, *status.unmanaged, *cores]
+    return find_cib_file_problem(node) or ", ".join(leftovers)

@@ -113,9 +113,11 @@ class History:
         unanswered = [sample.sent for sample in self.samples if sample.node is None]
         answered = sorted(sample.done for sample in self.samples if sample.node)
         outages = []
+        # The time between two answers is an outage if an unanswered request was sent in it. Both
+        # lists of times are sorted, so bisection counts the requests before each end of that time.
         for start, end in pairwise([0.0, *answered, self.end]):
-            first = bisect_left(unanswered, start)
-            if first < bisect_left(unanswered, end):
+            lost_before_start = bisect_left(unanswered, start)
+            if lost_before_start < bisect_left(unanswered, end):
                 outages.append(Outage(start, end))
         return outages
 
@@ -147,7 +149,7 @@ class History:
     def double_seconds(self) -> float:
         """For how many seconds several nodes held the address.
 
-        Raises UsageError as `find_doubles` does."""
+        Raises UsageError as `doubles` does."""
         return sum(double.seconds for double in self.doubles)
 
 

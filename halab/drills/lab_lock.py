@@ -23,7 +23,8 @@ lazy from halab.lab.lab import Lab
 
 #: A variable that is set while a command holds the lab. Its kernels and programs inherit it.
 HOLDS_LAB = "_HALAB_TURN"
-#: A part of a run in several labs. That run holds the lab between its parts, too.
+#: The name under which one part of a `halab run` in several labs takes the lock. While such a run
+#: lasts, all other commands are refused, even between two of its parts.
 BRANCH = "a branch of `halab run`"
 #: Seconds that an interrupted command may need for its repairs.
 REPAIR_SECONDS = 300
@@ -63,7 +64,7 @@ def undo_killed_drill(lab: Lab) -> None:
     """Undo what a killed drill has left, unless another command holds the lab."""
     if saved_clusters.drill_note_file(lab.settings.paths).exists():
         with suppress(UsageError), lock_lab(lab, "a repair"):  # the drill may still be in progress
-            pass
+            pass  # taking the lock undoes the drill
 
 
 def undo_killed_drill_under_lock(lab: Lab) -> None:
@@ -100,7 +101,11 @@ def read_holder(paths: LabPaths) -> str:
 
 
 def withdraw_name() -> None:
-    """Withdraw this command's name, so that the next command waits for its repairs."""
+    """Remove this command's name from the holder file, although it may still hold the lock.
+
+    A command that finds a name there is refused at once. Without a name, it waits until we have
+    finished our repairs.
+    """
     with suppress(IndexError, OSError):
         _own_holder_files.pop().unlink()
 
@@ -111,6 +116,11 @@ def get_holder_file(paths: LabPaths) -> Path:
 
 
 def _wait_for_lock(stack: ExitStack, paths: LabPaths, shared: bool) -> None:
+    """Take the lab's lock, and leave it on `stack`.
+
+    Raises UsageError if a named command holds it. A holder without a name is only cleaning up, so
+    we wait for that one, for up to `REPAIR_SECONDS`.
+    """
     begun, has_announced = time.monotonic(), False
     while True:
         with suppress(UsageError):

@@ -137,12 +137,12 @@ def find_return_of_page(history: History) -> float | None:
 
     This is the first page of another node. If the page need not move (`history.elsewhere` is
     false), it is the end of the longest outage."""
-    fault = history.fault_at
+    fault_at = history.fault_at
     if not history.elsewhere:
-        after = [outage for outage in history.outages if outage.end > fault]
-        return max(after, key=lambda outage: outage.seconds).end if after else None
+        later_outages = [outage for outage in history.outages if outage.end > fault_at]
+        return max(later_outages, key=lambda outage: outage.seconds).end if later_outages else None
     for sample in history.samples:
-        if sample.sent > fault and sample.node not in (None, history.victim):
+        if sample.sent > fault_at and sample.node not in (None, history.victim):
             return sample.done
     return None
 
@@ -174,30 +174,30 @@ def terms(
 
     Events after the page count only for `start`: an agent reports its start when the page is
     already there."""
-    later = sorted(event for event in events if event.at >= fault)
-    start = _measure_start(later, page, service)
-    before_page = [event for event in later if page is None or event.at <= page]
-    survivors = [event for event in before_page if event.node != victim]
-    lost = _find_first_time(survivors, "token lost", fault)
-    if lost is None:
+    since_fault = sorted(event for event in events if event.at >= fault)
+    start_seconds = _measure_start(since_fault, page, service)
+    before_page = [event for event in since_fault if page is None or event.at <= page]
+    survivors_events = [event for event in before_page if event.node != victim]
+    token_lost_at = _find_first_time(survivors_events, "token lost", fault)
+    if token_lost_at is None:  # corosync has lost no member, so only pacemaker's phases exist
         if page is None:
             return Terms()
-        planned = _find_first_time(before_page, "transition", fault)
+        planned_at = _find_first_time(before_page, "transition", fault)
         return Terms(
-            detection=_subtract_times(fault, planned),
-            recovery=_subtract_times(planned, page),
-            start=start,
+            detection=_subtract_times(fault, planned_at),
+            recovery=_subtract_times(planned_at, page),
+            start=start_seconds,
         )
-    membership = _find_first_time(survivors, "membership", lost)
-    planned = _find_first_time(survivors, "transition", membership)
-    fenced = _find_first_time(survivors, "fenced", planned, victim)
+    membership_at = _find_first_time(survivors_events, "membership", token_lost_at)
+    planned_at = _find_first_time(survivors_events, "transition", membership_at)
+    fenced_at = _find_first_time(survivors_events, "fenced", planned_at, victim)
     return Terms(
-        detection=_subtract_times(fault, lost),
-        consensus=_subtract_times(lost, membership),
-        decision=_subtract_times(membership, planned),
-        fencing=_subtract_times(planned, fenced),
-        recovery=_subtract_times(fenced or planned, page),
-        start=start,
+        detection=_subtract_times(fault, token_lost_at),
+        consensus=_subtract_times(token_lost_at, membership_at),
+        decision=_subtract_times(membership_at, planned_at),
+        fencing=_subtract_times(planned_at, fenced_at),
+        recovery=_subtract_times(fenced_at or planned_at, page),
+        start=start_seconds,
     )
 
 

@@ -25,7 +25,9 @@ DELETE_BANS = (
 def service_on(node: Node, service: Service) -> Iterator[bool]:
     """Let the service run on this node during the block, if it can. It may still fail over.
 
-    Gives True if only our preference keeps it there, so that it will move after the block.
+    We move it by banning it from all other nodes for a moment. If the cluster would move it away
+    again without these bans, a preference for this node holds it until the block ends. The block
+    gets True in that case, and False otherwise.
     """
     would_leave = False
     with ExitStack() as stack:
@@ -44,15 +46,18 @@ def service_on(node: Node, service: Service) -> Iterator[bool]:
 
 
 def find_exclusion(member: Node, service: Service, name: str) -> str:
-    """Name the permanent constraints that keep the service from a node; empty if there are none.
+    """Name the permanent constraints that keep the service from the node `name`; else return "".
 
-    The scheduler on `member` decides: the service could go there without them.
+    We ask the scheduler on `member` whether it would start the service there, if it were banned
+    from all other nodes. If not, we leave out constraints until it would: first each one alone,
+    then all.
     """
     if member.lab.holder(service.address) == name:
         return ""
     cib = pacemaker.cib(member)
 
     def can_move(ignored: list[str], is_symmetric: bool = False) -> bool:
+        """Tell whether the service would start on the node without the `ignored` constraints."""
         changed = deepcopy(cib)
         constraints = changed.findall("./configuration/constraints")[0]
         for constraint in list(constraints):
@@ -65,8 +70,8 @@ def find_exclusion(member: Node, service: Service, name: str) -> str:
         started = {
             step.resource for step in operations if step.task == "start" and step.node == name
         }
-        singles = {resource for resource in service.resources if not _find_clone(cib, resource)}
-        return singles <= started
+        not_cloned = {resource for resource in service.resources if not _find_clone(cib, resource)}
+        return not_cloned <= started
 
     if can_move([]):
         return ""
@@ -86,16 +91,20 @@ def find_exclusion(member: Node, service: Service, name: str) -> str:
 
 
 def list_permanent_constraints(cib: Element) -> list[str]:
-    """Return the ids of the locations and anti-colocations that no passing condition decides."""
+    """Return the ids of the constraints that may keep a resource from a node for good.
+
+    These are colocations with a negative score, and locations. A location does not count if its
+    rule depends on the date or on a transient node attribute, because those change by themselves.
+    """
     transient = {pair.get("name") for pair in cib.iterfind(".//transient_attributes//nvpair")}
     names = []
     for constraint in cib.iterfind("./configuration/constraints/*"):
         attributes = {expression.get("attribute") for expression in constraint.iter("expression")}
-        is_passing = attributes & transient or constraint.find(".//date_expression") is not None
-        is_apart = constraint.tag == "rsc_colocation" and constraint.get("score", "").startswith(
+        is_temporary = attributes & transient or constraint.find(".//date_expression") is not None
+        keeps_apart = constraint.tag == "rsc_colocation" and constraint.get("score", "").startswith(
             "-"
         )
-        if is_apart or (constraint.tag == "rsc_location" and not is_passing):
+        if keeps_apart or (constraint.tag == "rsc_location" and not is_temporary):
             names.append(constraint.get("id", ""))
     return names
 

@@ -71,8 +71,8 @@ class Prediction:
                 f"the cell compares {', '.join(seen) or 'nothing'}",
                 fix="predict again with the names in the cell, then run the cells after it",
             )
-        lines = {name: _compare(name, self.said[name], value) for name, value in seen.items()}
-        return Comparison(lines)
+        verdicts = {name: _compare(name, self.said[name], value) for name, value in seen.items()}
+        return Comparison(verdicts)
 
 
 @dataclass(frozen=True)

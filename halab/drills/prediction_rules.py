@@ -1,4 +1,7 @@
-"""Decide whether a prediction was right. `against`, `--watch` and the ledger all ask here."""
+"""Decide whether a student's prediction was right.
+
+`Prediction.against`, cells with `--watch` and the lab's record of predictions share these rules.
+"""
 
 #: An estimated time is right within this share of the measured one, or within these seconds.
 ESTIMATE_SHARE, ESTIMATE_SECONDS = 0.35, 2.0

@@ -122,7 +122,7 @@ class Probe:
         """Record which acknowledged writes are lost. A service that is down cannot tell."""
         if isinstance(self._client, CommandClient) and self._options.verify and self.now:
             self.history.writes = len(self._client.acknowledged)
-            with suppress(StudentError):
+            with suppress(StudentError):  # `lost_writes` stays None, which means unknown
                 self.history.lost_writes = self._client.find_lost_writes()
 
     def mark(self, text: str) -> float:
@@ -218,5 +218,6 @@ class Probe:
                     return observation.holders[0]
             return "a node"
         with open("/proc/net/arp") as table:  # proc_net(5)
+            # The lab host's ARP cache has the IP address in column 0, and the MAC in column 3.
             macs = {words[0]: words[3] for words in map(str.split, table)}
         return self._names_by_mac.get(macs.get(str(self.address), ""), "a node")

@@ -25,11 +25,13 @@ class Baseline:
         reachable: the nodes that answered over SSH.
         members: the nodes on which corosync and pacemaker ran.
         online: the nodes that pacemaker must show as online again.
-        ready: the nodes whose standby or maintenance the fault has caused, if they have one.
+        ready: the nodes that were neither in standby nor in maintenance before. If one of them is
+            now, the fault has caused that, and `recover` ends it.
         damaged: the nodes that need a repair even if their daemons run, as with a full disk.
         had_failures: pacemaker listed failed actions already, so the list must stay.
         repairs_network: the fault may have cut cables or added packet filters.
-        foreign_tables: the nft tables of faults that somebody else has made. They stay.
+        foreign_tables: the nft tables that dropped packets on the lab host already before. They
+            belong to somebody else's fault, such as a student's partition, so they stay.
         reprobes: the fault may have started or stopped a resource behind pacemaker's back.
     """
 
@@ -80,7 +82,7 @@ def recover(
                 announce(f"brought {node.name} back into the cluster")
         if members:
             _wait_until_online(members[0], baseline.online)
-    finally:  # a node that stays broken is no reason to leave a ban
+    finally:  # the caller's changes, such as a ban, must go even if a node stays broken
         undo_in_cluster()
     if not members:  # there was no cluster
         return
@@ -90,10 +92,11 @@ def recover(
     for node in broken:  # one at a time, because a node fetches the CIB from the others
         node_repair.repair_cib_file(node)
     wait_until_at_rest(member)
-    if baseline.had_failures:
+    if baseline.had_failures:  # a cleanup would also erase the failures from before the fault
         return
     if baseline.reprobes:
-        member.run("crm_resource --refresh")  # unlike a cleanup, it finds what nobody has noticed
+        # Unlike a cleanup, a refresh also probes the resources that have no recorded failure.
+        member.run("crm_resource --refresh")
         wait_until_at_rest(member)
         if broken:
             remove_stray_addresses(member)
@@ -141,13 +144,19 @@ def remove_stray_addresses(member: Node) -> None:
 
 
 def _select_nodes(lab: Lab, names: Collection[str]) -> tuple[Node, ...]:
-    """Return the lab's nodes with these names. A notebook can write others into a stored note."""
+    """Return the lab's nodes with these names, and ignore any name that no node has.
+
+    The names may come from a note on disk, into which a student's notebook can write anything.
+    """
     return tuple(node for node in lab if node.name in names)
 
 
 def _repair_network(lab: Lab, baseline: Baseline) -> None:
+    """Remove the drop rules and the delays that faults have added, except the foreign tables."""
     if not lab.settings.capabilities.owns_network:
         return
+    # `network.heal` removes every drop rule, and would end somebody else's fault, too. So if there
+    # is such a fault, we only delete the other tables, with `packet_filter.heal`.
     if not baseline.foreign_tables:
         lab.network.heal(node.name for node in _select_nodes(lab, baseline.damaged))
     packet_filter.heal(lab.host, but=baseline.foreign_tables)
@@ -156,10 +165,10 @@ def _repair_network(lab: Lab, baseline: Baseline) -> None:
 def _bring_up_nodes(lab: Lab, baseline: Baseline) -> tuple[Node, ...]:
     """Make the baseline's nodes answer over SSH again, and return those that did not run."""
     nodes = _select_nodes(lab, baseline.reachable)
-    off = tuple(node for node in nodes if node.state != "running")
+    not_running = tuple(node for node in nodes if node.state != "running")
     # `bring_up` also plugs in the cable, which a running node may have lost for another reason.
-    lab.each(node_repair.bring_up, nodes if baseline.repairs_network else off)
-    return off
+    lab.each(node_repair.bring_up, nodes if baseline.repairs_network else not_running)
+    return not_running
 
 
 def _wait_until_online(member: Node, names: Collection[str]) -> None:

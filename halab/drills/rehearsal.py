@@ -76,7 +76,12 @@ class Rehearsal:
             raise
 
     def _move_and_drill(self, fault: str, node: Node, home: Node) -> Round:
-        """Move the service from `home` to a node, and drill it there if it works."""
+        """Move the service from `home` to a node, and drill it there if it works.
+
+        If the move fails, this round and all later ones on that node fail without a fault. If the
+        cluster moves the service away again after the drill, a problem of that move fails the
+        round, too.
+        """
         lab, service = self._lab, self._service
         reader = SideEffectReader(lab, service)
         if home is not node:
@@ -88,7 +93,7 @@ class Rehearsal:
                 result = drill.run_on_holder(lab, fault, service, limit=self._limit)
                 self._problem_left = result.problem_left
                 if moves_afterwards and not self._problem_left:
-                    reader = SideEffectReader(lab, service)
+                    reader = SideEffectReader(lab, service)  # for the coming move alone
         if not result:
             self._unusable[node.name] = Verdict("failed", self._repair(problems, home))
             return Round(fault, node.name, self._unusable[node.name])
@@ -111,6 +116,7 @@ class Rehearsal:
     def _list_problems_of_move(self, reader: SideEffectReader, to: Node | None = None) -> list[str]:
         """Say what has gone wrong during a move of the service, and whether it works afterwards."""
         lab, service = self._lab, self._service
+        # A move has no victim and excuses no fencing, so every side effect is a problem.
         problems, _ = verdict.sort_side_effects(reader.read(), Breaks.NOTHING, "", set())
         holder = lab.holder(service.address)
         if to and holder != to.name:

@@ -54,28 +54,28 @@ def find_service(
     """
     lab, cib = node.lab, pacemaker.cib(node)
     definitions = effective.resources(node, cib, node.name)
-    addresses = {}
+    addresses = {}  # the id of each resource that manages an address -> that address
     for name, resource in definitions.items():
         if resource.agent.endswith((":IPaddr", ":IPaddr2")):
             addresses[name] = resource.params.get("ip", "")
     primitives = _list_primitives(cib, names)
-    if primitives:
+    if primitives:  # keep only the addresses among the named resources, or that move with them
         has_address = addresses.keys() & primitives
         companions = primitives if has_address else _list_moving_with(node, cib, primitives[-1])
         addresses = {name: addresses[name] for name in companions if name in addresses}
 
-    about = " and ".join(names)
-    if client.target or not primitives:
+    service_name = " and ".join(names)
+    if client.target or not primitives:  # we know the address, and look for its resource
         address = Target.parse(lab, client.target).address if client.target else lab.virtual_ip
-        holders = [name for name in addresses if addresses[name] == str(address)]
-        if not holders:
-            whose = f"moves with {about}" if primitives else "the cluster manages"
+        matching_resources = [name for name in addresses if addresses[name] == str(address)]
+        if not matching_resources:
+            whose = f"moves with {service_name}" if primitives else "the cluster manages"
             fix = "put the service and its IPaddr2 resource into one group, and name that address"
             raise UsageError(f"{address} is not an address that {whose}", fix=fix)
-        address_resource = holders[0]
-    else:
+        address_resource = matching_resources[0]
+    else:  # we know only the resources, so they must have exactly one address
         agents = [definitions[name].agent for name in primitives if name not in addresses]
-        address_resource = _require_obvious_client(lab, about, addresses, agents, client)
+        address_resource = _require_obvious_client(lab, service_name, addresses, agents, client)
         address = IPv4Address(addresses[address_resource])
         if address != lab.virtual_ip and not client.command:
             client = replace(client, target=f"http://{address}/")
@@ -118,7 +118,11 @@ def _require_obvious_client(
 
 
 def _list_moving_with(node: Node, cib: Element, resource: str) -> list[str]:
-    """Return the primitives that pacemaker would take along with one, in the CIB's order."""
+    """Return the primitives that move when `resource` moves, in the CIB's order.
+
+    We simulate its move to each node, and collect what would stop on the nodes where it runs now.
+    Fence devices are left out.
+    """
     status = pacemaker.status(node)
     places = resource_tree.list_active_nodes(status, resource)
     moving = set()

@@ -52,6 +52,7 @@ def explain_why_down(node: Node) -> str:
         waits_for = node.run("ps -o args= -p %s", state.get("ControlPID")).stdout.strip()
         if waits_for:
             return f"{unit}.service waits for `{waits_for}`"
+        # The first warning usually names the cause. Without any, take the last line of the log.
         lines_of_log = (
             _read_journal(node, unit, "warning")[:1] or _read_journal(node, unit, "debug")[-1:]
         )

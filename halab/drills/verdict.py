@@ -28,7 +28,7 @@ class Verdict:
     Attributes:
         outcome: whether it passed.
         reasons: why, one sentence each. After a failure, the likely cause comes first.
-        events: what else has happened, and the fault explains.
+        events: sentences about harmless side effects, such as the fencing of the victim.
     """
 
     outcome: Outcome
@@ -78,11 +78,15 @@ def judge(
         problems.append(
             f"{subject} was gone for {measurement.gap:.1f} s, and the limit is {limit:g} s"
         )
-    undone, _ = history.marks[-1]
-    later = max((outage.seconds for outage in history.outages if outage.start > undone), default=0)
-    if later:  # usually the cluster has moved the service back
-        sentences = problems if limit is not None and later > limit else events
-        sentences.append(f"{subject} was gone again for {later:.1f} s after the fault was undone")
+    undone_at, _ = history.marks[-1]
+    later_outage = max(
+        (outage.seconds for outage in history.outages if outage.start > undone_at), default=0
+    )
+    if later_outage:  # usually the cluster has moved the service back
+        sentences = problems if limit is not None and later_outage > limit else events
+        sentences.append(
+            f"{subject} was gone again for {later_outage:.1f} s after the fault was undone"
+        )
     if measurement.double:
         holders = " and ".join(history.doubles[0].nodes)
         cause = "" if measurement.fencing else ", and fencing is off"
@@ -128,7 +132,11 @@ def has_come_back(history: History) -> bool:
 
 
 def measure_good_share(history: History, moment: float) -> float:
-    """Return the share of good answers among the last requests that ended before a moment."""
+    """Return the share of good answers (0 to 1) among the client's last requests before a moment.
+
+    Only requests count that were sent after the fault, and had ended by `moment`. The last ones are
+    those sent within `LAST_SECONDS` of the newest.
+    """
     ended = [sample for sample in history.samples if history.fault_at < sample.sent]
     ended = [sample for sample in ended if sample.done <= moment]
     last = [sample for sample in ended if sample.sent > ended[-1].sent - LAST_SECONDS]
@@ -153,12 +161,14 @@ def _describe_fencing(event: fencing.Event) -> str:
 
 def _describe_end(history: History) -> str:
     """Say what the client mostly got in the end, and who held the address then."""
-    undone, _ = history.marks[-1]
-    problems = [sample.problem for sample in history.samples if sample.done <= undone]
-    common = Counter(filter(None, problems[-20:])).most_common(1)
-    observations = [seen for seen in history.observations if seen.at <= undone]
+    undone_at, _ = history.marks[-1]
+    problems = [sample.problem for sample in history.samples if sample.done <= undone_at]
+    most_common = Counter(filter(None, problems[-20:])).most_common(1)
+    observations = [
+        observation for observation in history.observations if observation.at <= undone_at
+    ]
     holders = " and ".join(observations[-1].holders) if observations else ""
-    got = common[0][0] if common else "no answer"
-    if share := measure_good_share(history, undone):
+    got = most_common[0][0] if most_common else "no answer"
+    if share := measure_good_share(history, undone_at):
         got += f" for {1 - share:.0%} of its requests"
     return f"the client got {got}, and {holders or 'no node'} held the address"

@@ -64,11 +64,11 @@ def describe_outage(history: History) -> str:
     if not history.servers:
         text = f"{subject} was gone before this cell, and it has not come back."
     elif not server:
-        gone = history.end - max(sample.done for sample in answered)
-        text = f"{subject} has been gone for {gone:.1f} s, and it has not come back."
+        seconds_gone = history.end - max(sample.done for sample in answered)
+        text = f"{subject} has been gone for {seconds_gone:.1f} s, and it has not come back."
     elif all(sample.sent > history.fault_at for sample in answered):
-        back = min(sample.done for sample in answered) - history.fault_at
-        text = f"{subject} was back after {back:.1f} s, and {server} serves it now."
+        seconds_until_back = min(sample.done for sample in answered) - history.fault_at
+        text = f"{subject} was back after {seconds_until_back:.1f} s, and {server} serves it now."
     elif history.outages:
         text = f"{subject} was gone for {history.longest:.1f} s, and {server} serves it now."
     else:

@@ -28,7 +28,8 @@ class Experiment:
         patience: seconds after which the watch also asks whether the cluster has settled without
             the effect. Asking takes processor time, and so would lengthen a short outage.
         facts: the names of a prediction's questions -> what happened, and why.
-        goal: for a practice: whether the student's command did what the task asks, and a sentence.
+        goal: only for a practice, which is an exercise without points. It returns whether the
+            student's command did what the task asks, and a sentence that says so.
         draws: show the client's timeline.
         picture: draws what `during` has measured.
         noted: halab keeps a note, and undoes the cell if the student does not. False where the

@@ -1,4 +1,8 @@
-"""What halab writes down about each cell, so that it can undo the cell later.
+"""Note the cluster's state around a cell, so that `halab.experiments.undo` can undo the cell.
+
+Such a cell is an experiment (it has `--watch`), or a practice: an exercise without points, in which
+the student tries a command. A note has the state before the cell and after it. To undo the cell,
+halab reverses the difference between the two, so the student's other work stays.
 
 The notes lie on the nodes' disks, where they outlive the kernel, and follow the cluster through a
 reset and a restore.
@@ -19,7 +23,8 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 PATH = "/var/lib/halab-experiments"
-#: What we ask systemctl(1) around a practice. Only a student's own commands touch units.
+#: What we ask systemctl(1) on each node before and after a practice. Other experiments need no such
+#: record, because only commands that the student has written may change these units.
 UNIT_QUERIES = (
     "is-enabled corosync",
     "is-enabled pacemaker",
@@ -41,7 +46,14 @@ class ClusterState(BaseModel):
 
 
 class ExperimentNote(BaseModel):
-    """The cluster before one cell, and its state after it."""
+    """The cluster's state before one cell and after it.
+
+    - `chapter`, `label`: which cell it is.
+    - `healthy`: the nodes on which all of the cluster's daemons ran before the cell.
+    - `ready`: the nodes that were online then, and neither in standby nor in maintenance.
+    - `had_failures`: pacemaker listed failed actions already before the cell.
+    - `after`: None while the cell runs, and if the state could not be read at its end.
+    """
 
     chapter: str
     label: str
@@ -50,8 +62,10 @@ class ExperimentNote(BaseModel):
     had_failures: bool
     before: ClusterState
     after: ClusterState | None = None
-    #: The configuration from before comes back whole, whatever has happened to it since.
+    #: If true, undoing loads the whole configuration of `before`, whatever has happened since.
+    #: If false, it reverses only the differences between `before` and `after`.
     restores: bool = False
+    #: An earlier try to undo the cell has failed, so the notes are dropped after the next one.
     undo_failed: bool = False
 
 
@@ -68,11 +82,13 @@ def record_cell(
 ) -> Iterator[None]:
     """Note the cluster's state before and after the block, so that halab can undo the block.
 
-    With `units`, the note also has the states of systemd's units. With `restores`, the whole
-    configuration comes back later. Use that only in a section without an exercise, because halab
-    restores it as soon as an exercise's cell runs.
+    With `units`, the note also has the states of systemd's units.
+
+    Without `restores`, undoing takes back only what the block has changed. With it, undoing loads
+    the whole configuration from before the block, and so erases all later changes. Use that only in
+    a section without an exercise, because halab loads it as soon as an exercise's cell runs.
     """
-    notes, members = read(lab), list_healthy(lab)
+    earlier_notes, members = read(lab), list_healthy(lab)
     if not members:  # there is no cluster to bring back
         yield
         return
@@ -86,13 +102,15 @@ def record_cell(
         before=_read_state(lab, members[0], units),
         restores=restores,
     )
-    write(lab, [*notes, note])
+    write(lab, [*earlier_notes, note])  # already now, in case the kernel dies in the block
     try:
         yield
     finally:
+        # The block may have broken the cluster. The note then stays without `after`, and still
+        # serves to repair the nodes.
         with suppress(HalabError):
             note.after = _read_state(lab, (list_healthy(lab) or members)[0], units)
-            write(lab, [*notes, note])
+            write(lab, [*earlier_notes, note])
 
 
 def is_restore_due(lab: Lab) -> bool:
@@ -103,7 +121,8 @@ def is_restore_due(lab: Lab) -> bool:
 def drop_configurations(lab: Lab, notes: list[ExperimentNote]) -> None:
     """Store these notes without their changes of the CIB, which halab has just undone.
 
-    Undoing them twice could erase later work. The notes still serve to repair the nodes.
+    Undoing them twice could erase later work. Undoing reverses the difference between `before` and
+    `after`, so we make the two configurations equal. The notes still serve to repair the nodes.
     """
     for note in notes:
         note.restores = False
@@ -113,10 +132,14 @@ def drop_configurations(lab: Lab, notes: list[ExperimentNote]) -> None:
 
 
 def read(lab: Lab) -> list[ExperimentNote]:
-    """Return the notes of the newest copy. A node that was off has missed the later ones."""
+    """Return the notes, with the oldest cell first.
+
+    Each node has a copy of all notes. The newest copy counts, because a node that was off has
+    missed later changes.
+    """
     copies = [NodeCopy(written=0, notes=[])]
     for text in lab.each(lambda node: node.run(f"cat {PATH}").stdout, list_reachable(lab)).values():
-        with suppress(ValidationError):
+        with suppress(ValidationError):  # this node has no copy, or a damaged one
             copies.append(NodeCopy.model_validate_json(text))
     return max(copies, key=lambda copy: copy.written).notes
 

@@ -86,7 +86,7 @@ def _record_the_start(watch: Watch, probe: Probe, label: str) -> None:
 
 def _wait_for_effect(watch: Watch, experiment: Experiment) -> None:
     """Wait for the experiment's effect, or until it is clear that nothing more happens."""
-    settled, patience = Settled(watch.lab), watch.elapsed + seconds(experiment.patience)
+    has_settled, patient_until = Settled(watch.lab), watch.elapsed + seconds(experiment.patience)
 
     def is_over() -> bool:
         for node in watch.lab:
@@ -95,7 +95,7 @@ def _wait_for_effect(watch: Watch, experiment: Experiment) -> None:
         with suppress(HalabError):
             if experiment.over(watch):
                 return True
-        return watch.elapsed > patience and settled(watch.server)
+        return watch.elapsed > patient_until and has_settled(watch.server)
 
     try:
         eventually(is_over, within="failover", every=0.2)

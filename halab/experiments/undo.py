@@ -1,10 +1,13 @@
 """Undo what an experiment or a practice has left, if the student has not.
 
-A node that was healthy before the cell is repaired. So what was wrong before stays wrong, and halab
-does no graded work. The configuration comes back in one of two ways:
+A practice is an exercise without points. `halab.experiments.notes` has noted the cluster's state
+before and after each such cell.
 
-- Where an exercise may lie between, halab takes back only what the cell itself has changed, and
-  leaves what somebody has edited since.
+Only a node that was healthy before the cell is repaired. So what was wrong before stays wrong, and
+halab does no graded work. The configuration comes back in one of two ways:
+
+- Usually the student may have solved an exercise since the cell. So halab takes back only what the
+  cell itself has changed, and leaves what somebody has edited since.
 - A section without an exercise saves the configuration once, and halab restores it whole.
 """
 
@@ -51,32 +54,33 @@ def undo_experiments(lab: Lab, *, any_chapter: bool = False) -> None:
     Without `any_chapter`, it acts only if the kernel's chapter has left a note. In another chapter,
     the student may have stopped or removed a node on purpose.
     """
-    # Without a node, the notes are out of reach. No exercise is graded on this state.
+    # The notes lie on the nodes, so one must run. Switching them on does no graded work.
     if all(node.state == "shut off" for node in lab):
         lab.each(node_repair.bring_up)
         announce("switched all nodes on")
-    if reachable := notes.list_reachable(
-        lab
-    ):  # a kernel that dies during a move leaves its constraint
+    # If a kernel has died while it moved the service, its temporary constraint is still there.
+    if reachable := notes.list_reachable(lab):
         reachable[0].run(f"grep -qs halab-experiment {pacemaker.SAVED} && {RELEASE}")
     cell_notes = notes.read(lab)
     chapter = "" if any_chapter else exercises.this_kernel.chapter
     if not any(chapter in ("", note.chapter) for note in cell_notes):
         return
-    first = cell_notes[0]
+    oldest_note = cell_notes[0]  # it describes the cluster before any of these cells
     baseline = recovery.Baseline(
-        reachable=first.healthy,
-        members=first.healthy,
-        online=first.ready,
-        ready=first.ready,
-        had_failures=first.had_failures,
+        reachable=oldest_note.healthy,
+        members=oldest_note.healthy,
+        online=oldest_note.ready,
+        ready=oldest_note.ready,
+        had_failures=oldest_note.had_failures,
     )
     try:
         recovery.recover(
             lab,
             baseline,
             undo_on_nodes=lambda: _undo_on_nodes(lab, cell_notes),
-            undo_in_cluster=lambda: _undo_configuration(lab.node(first.healthy[0]), cell_notes),
+            undo_in_cluster=lambda: _undo_configuration(
+                lab.node(oldest_note.healthy[0]), cell_notes
+            ),
             announce=announce,
         )
     except HalabError:
@@ -84,9 +88,10 @@ def undo_experiments(lab: Lab, *, any_chapter: bool = False) -> None:
         # the only copy of a student's object, so they go only after that is back.
         if members := notes.list_healthy(lab):
             _undo_configuration(members[0], cell_notes)
-            # The cell that tidies may only have been too slow, so the next one tries once more.
-            gets_another_try = any_chapter and not first.undo_failed
-            first.undo_failed = True
+            # After `end_experiments`, the cluster may only have been too slow. So the notes stay
+            # for one more try, unless this was the second one already.
+            gets_another_try = any_chapter and not oldest_note.undo_failed
+            oldest_note.undo_failed = True
             notes.write(lab, cell_notes if gets_another_try else [])
         raise
     notes.write(lab, [])
@@ -124,17 +129,17 @@ def _restore_units(lab: Lab, note: ExperimentNote) -> None:
     """Give each unit its state from before the cell, unless somebody has changed it since."""
     if not note.after:
         return
-    for name, states in note.after.units.items():
+    for name, states_after in note.after.units.items():
         node, states_before = lab.node(name), note.before.units.get(name, {})
-        for query, after in states.items():
-            before = states_before.get(query, after)
-            if before == after or before not in COMMANDS_FOR_UNIT_STATE:
+        for query, state_after in states_after.items():
+            state_before = states_before.get(query, state_after)
+            if state_before == state_after or state_before not in COMMANDS_FOR_UNIT_STATE:
                 continue
-            if notes.ask_systemd(node, query) == after:
+            if notes.ask_systemd(node, query) == state_after:
                 unit = query.split()[1]
-                for command in COMMANDS_FOR_UNIT_STATE[before].split():
+                for command in COMMANDS_FOR_UNIT_STATE[state_before].split():
                     node.run("systemctl %s %s", command, unit)
-                announce(f"made the unit {unit} {before} again on {name}")
+                announce(f"made the unit {unit} {state_before} again on {name}")
 
 
 # -- the configuration -----------------------------------------------------------------------------

@@ -72,9 +72,12 @@ class Watch[Prepared = Any]:
         return sum(read_effective_timeouts(node for node in self.lab if node.state == "running"))
 
     def explain_history(self) -> History:
-        """Return the history; after a node's loss, with the journals that explain the outage."""
+        """Return the history, with the nodes' journals if they explain an outage.
+
+        They do so if the address has left its node, and corosync has formed a new membership.
+        """
         if self.probe and self.home and self.server and self.history.holders[-1:] != [self.home]:
-            with suppress(HalabError, ClockStepped):
+            with suppress(HalabError, ClockStepped):  # the plain history will do
                 history = self.probe.read_journals(self.lab.node(self.home))
                 if explain(history).consensus is not None:
                     return history
@@ -142,5 +145,5 @@ def is_whole(watch: Watch) -> bool:
     if not all(node.state == "running" and node.has_address for node in lab):
         return False
     names = tuple(node.name for node in lab)
-    views = lab.each(pacemaker.status).values()
-    return all(view.ready == names and view.dc for view in views) and is_idle(watch)
+    statuses = lab.each(pacemaker.status).values()
+    return all(status.ready == names and status.dc for status in statuses) and is_idle(watch)

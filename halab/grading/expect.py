@@ -19,7 +19,16 @@ with its own advice. `hinted` adds the cause where a check can find it.
 
 The result of a command holds if the command succeeded, and several answers hold if all of them do.
 
-A node that does not answer is the lab's failure (`LabError`); one is never reported as the other.
+A question that gets no answer has one of three results:
+
+- A node runs, but SSH does not reach it. That is the lab's failure: the `LabError` passes through
+  these functions, and never becomes a `Mismatch`.
+- A node is off, or one of its daemons does not answer (`Unobserved`). The functions that wait ask
+  again. If nothing else is wrong in the end, their `Mismatch` is marked as `unobserved`, and the
+  check is skipped, because it has found no mistake of its own.
+- The same happens in `require_on_every_node` with `must_answer`. There the silence counts as a
+  wrong answer, and the check fails.
+
 Deadlines are names from `halab.core.timeouts.WAITS`, or seconds.
 """
 
@@ -44,14 +53,16 @@ lazy from halab.lab.node import Node
 class Mismatch(StudentError):
     """The error that a check raises when the cluster is not as expected.
 
-    `fix` is the command that shows what was observed.
+    It inherits three attributes from `HalabError`. `expected` is the wanted state in words. `seen`
+    is the actual one, which `require` and the verdict call "observed". `fix` repairs nothing here:
+    it holds the command that shows what was observed, which the verdict labels "shown by".
     """
 
-    #: How much is right, from 0 to 1.
+    #: The share of the nodes that gave the right answer, from 0 to 1.
     share = 0.0
     #: The remedy, if the check has found the cause. It replaces the hint of the check's marker.
     hint = ""
-    #: True if there was no wrong answer, only a missing one.
+    #: True if there was no wrong answer, only a missing one. The check is then skipped.
     unobserved = False
     #: The first line of the verdict; without it, `halab.grading.verdict_prose` makes one.
     sentence = ""
@@ -111,21 +122,25 @@ def _join_lines(text: str) -> str:
 
 @contextmanager
 def hinted(find: Callable[[], Finding | str | None]) -> Iterator[None]:
-    """Give a finding from this block the hint that `find` returns.
+    """If this block raises a `Mismatch`, look for its cause, and add that to the error.
 
-    If the hint has a second line, it says what to do, and the student sees it from the second
-    failure on. A `Finding` replaces the first sentence, too. `find` is called only after a finding.
-    If it fails or finds nothing, the earlier hint remains.
+    `find` is the function that looks for the cause. It is called only after a mismatch, and not for
+    one that is `unobserved`. It may return:
+
+    - a text, which becomes the hint. A second line says what to do, and the student sees that line
+      from the second failure on.
+    - a `Finding`, which replaces the verdict's first sentence, too.
+    - None, if it knows no cause. The earlier hint then remains, as it does after a HalabError.
     """
     try:
         yield
     except Mismatch as mismatch:
         if not mismatch.unobserved:
-            explanation = finding.explain_safely(find)
-            if isinstance(explanation, Finding):
-                mismatch.explain(lambda: explanation)
+            cause = finding.explain_safely(find)
+            if isinstance(cause, Finding):
+                mismatch.explain(lambda: cause)
             else:
-                mismatch.hint = explanation or mismatch.hint
+                mismatch.hint = cause or mismatch.hint
         raise
 
 
@@ -177,7 +192,8 @@ def require_soon[T](
             poll, holds, within=within, what=expected, retry=retry, give_up=settled.make_judge()
         )
     except DeadlinePassed as timeout:
-        # Only our own deadline is a finding. One that `ask` has raised is the lab's error.
+        # Only the deadline of this wait becomes a Mismatch, and we know it by its text. One that
+        # has passed inside `ask`, such as the timeout of a command, stays an error of the lab.
         if timeout.expected.startswith(expected):
             mismatch = Mismatch.about_value(expected, timeout.seen, command)
             mismatch.unobserved = unobserved
@@ -224,13 +240,19 @@ def require_on_every_node[T](
 
     `says` gets the first node with a wrong answer that is no exception, and that answer.
     """
-    wrong: dict[str, T | StudentError] = {}
+    wrong_answers: dict[str, T | StudentError] = {}
 
     def ask_all() -> dict[str, T | StudentError]:
-        nonlocal wrong
+        nonlocal wrong_answers
         answers = lab.each(lambda node: attempt(node, ask))
-        wrong = {name: answer for name, answer in answers.items() if not _is_wanted(answer, want)}
-        return _merge_equal_answers(wrong) if len(wrong) == len(lab.nodes) else wrong
+        wrong_answers = {
+            name: answer for name, answer in answers.items() if not _is_wanted(answer, want)
+        }
+        return (
+            _merge_equal_answers(wrong_answers)
+            if len(wrong_answers) == len(lab.nodes)
+            else wrong_answers
+        )
 
     try:
         require_soon(
@@ -241,12 +263,14 @@ def require_on_every_node[T](
             within=within,
         )
     except Mismatch as mismatch:
-        mismatch.share = 1 - len(wrong) / len(lab.nodes)
-        are_all_silent = all(isinstance(answer, Unobserved) for answer in wrong.values())
+        mismatch.share = 1 - len(wrong_answers) / len(lab.nodes)
+        are_all_silent = all(isinstance(answer, Unobserved) for answer in wrong_answers.values())
         mismatch.unobserved = are_all_silent and not must_answer
-        mismatch.right_nodes = tuple(node.name for node in lab.nodes if node.name not in wrong)
+        mismatch.right_nodes = tuple(
+            node.name for node in lab.nodes if node.name not in wrong_answers
+        )
         if not mismatch.unobserved:
-            _explain_first(mismatch, lab, wrong, says)
+            _explain_first(mismatch, lab, wrong_answers, says)
         raise
 
 

@@ -1,6 +1,7 @@
 """Tell whether the student is looking for a fault that we have planted.
 
-Such a fault is a diagnosis or an incident. While one is open, no verdict may show its cause.
+Such a fault is a diagnosis if we plant it in a chapter, and an incident if we plant it in a
+finished cluster. Until the student has solved it, it is open, and no verdict may show its cause.
 """
 
 from contextlib import suppress
@@ -18,7 +19,10 @@ IGNORED_DIAGNOSIS = "forgotten"
 
 
 def has_open_diagnosis(marks: str) -> bool:
-    """Tell whether this output of `MARKS` names an open diagnosis, or is incomplete."""
+    """Tell whether this output of `MARKS` names an open diagnosis, or is incomplete.
+
+    Without an open diagnosis, the complete output is only the final dot.
+    """
     return set(marks.split()) - {IGNORED_DIAGNOSIS} != {"."}
 
 

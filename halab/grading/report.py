@@ -188,12 +188,18 @@ class Chapter(BaseModel):
     def weigh_guards(self, guards: Mapping[str, float]) -> None:
         """Scale the guards' points, so that a student who does nothing earns nothing.
 
-        Guards earn in full once half of the chapter's other points are earned. `guards` maps the id
-        of each guard to the partial points that it has if it fails.
+        A guard is a check that passes without any answer. Guards earn in full once half of the
+        chapter's other points are earned, and in proportion below that: with 2 of 8 other points, a
+        guard earns half. `guards` maps the id of each guard to the partial points that it has if it
+        fails.
         """
         others = [check for check in self.checks if check.id not in guards and not check.held_back]
-        half = sum(check.max_points for check in others) / 2
-        share = min(sum(check.points for check in others) / half, 1) if half else 1
+        half_of_other_points = sum(check.max_points for check in others) / 2
+        share = (
+            min(sum(check.points for check in others) / half_of_other_points, 1)
+            if half_of_other_points
+            else 1
+        )
         for check in self.checks:
             if check.id in guards:
                 earned = check.max_points if check.is_good else guards[check.id]

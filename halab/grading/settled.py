@@ -101,9 +101,8 @@ class Settled:
             )
         self._last_views = new_views
         detection_times = [view.notices_after for view in (new_views or {}).values()]
-        self._next_look = time.monotonic() + max(
-            QUIET, seconds(QUIET), *detection_times
-        )  # this answer is older than what the nodes say: the next one counts
+        # Two equal looks prove something only if corosync could have noticed a loss between them.
+        self._next_look = time.monotonic() + max(QUIET, seconds(QUIET), *detection_times)
 
 
 def read_views(lab: Lab) -> dict[str, View] | None:
@@ -146,7 +145,7 @@ def _read_view(node: Node) -> View:
         services = node.run(SERVICES, timeout=20).stdout.split()
     except HostKeyRefused:
         return View()  # another node has its address, too
-    if len(services) != 2:
+    if len(services) != 2:  # a quiet node prints only the states of corosync and pacemaker
         raise InProgressError(f"no service starts or stops on {node.name}")
     has_corosync, has_pacemaker = (state == "active" for state in services)
     if not has_corosync:
@@ -177,6 +176,7 @@ def will_stay_unchanged(lab: Lab, views: dict[str, View]) -> bool:
     def will_stay(node: Node) -> bool:
         graph = scheduler.compute_graph(node, pacemaker.cib(node))
         horizon = time.time() + seconds("election")  # no check waits longer
+        # The graph has an element for each planned action, and says when to plan again.
         if len(graph) or float(graph.get("recheck-by", horizon)) < horizon:
             return False
         status = pacemaker.status(node)

@@ -174,6 +174,7 @@ def _trace_packet(
     """Yield each rule that drops one packet on its way from `sender` to `receiver`."""
     for hop in _list_hops(lab.settings.bridge, sender, receiver):
         fields = packet | {"iif": hop.iif, "oif": hop.oif}
+        # Equal ports mean corosync's traffic, which flows both ways. Port 0 stands for ICMP.
         if hop.machine == receiver and packet["sport"] == packet["dport"] != "0":
             fields["state"] = "established"  # the receiver's own packets have opened the way
         # Bridged packets pass the host's rules only if the kernel has loaded br_netfilter.

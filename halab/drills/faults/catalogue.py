@@ -279,7 +279,7 @@ def find(name: str) -> Entry:
 
 
 def expand(names: Sequence[str]) -> list[str]:
-    """Return these faults once each, with the set's own in its place. Raises as `find` does."""
+    """Return these faults once each, with `go-live` replaced by its faults. Raises UsageError."""
     expanded: list[str] = []
     for name in names:
         expanded += GO_LIVE_FAULTS if name == GO_LIVE else [name]

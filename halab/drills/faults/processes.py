@@ -96,7 +96,11 @@ def parse_processes(text: str) -> list[Process]:
 
 
 def select_by_agent(processes: list[Process], agent: str) -> list[Process]:
-    """Return the processes that a resource with this agent (`class:provider:type`) has started."""
+    """Return the processes that a resource with this agent (`class:provider:type`) has started.
+
+    Those of a systemd resource are in its unit. For an OCF agent we go by the names in `PROGRAMS`,
+    but skip a process that another unit than pacemaker's has started.
+    """
     standard, *_, name = agent.split(":")
     if standard in ("systemd", "service"):
         return [process for process in processes if process.unit in (name, f"{name}.service")]
