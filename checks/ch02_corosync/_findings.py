@@ -104,14 +104,12 @@ def explain_not_effective(node: Node, differences: dict[str, str]) -> Finding:
     """Explain the first value that the next start would change."""
     option, *others = differences
     # Each difference reads "VALUE at the next start, VALUE now".
-    at_next_start, _, now = (
-        differences[option].removesuffix(" now").partition(" at the next start, ")
-    )
+    later, _, now = differences[option].removesuffix(" now").partition(" at the next start, ")
     if option == "totem.key":  # a secret
         return Finding(f"On {node.name}, corosync would have another `key` after its next start.")
     if option == corosync.SOCKETS:
         return Finding(
-            f"On {node.name}, corosync listens at {now}, but its next start would use {at_next_start}.",
+            f"On {node.name}, corosync listens at {now}, but its next start would use {later}.",
             f"check the `name` and the addresses of this node's entry {RESTART}",
             command=f"ss -unap; cat {FILE}",
         )
@@ -125,15 +123,13 @@ def explain_not_effective(node: Node, differences: dict[str, str]) -> Finding:
         command = f"corosync-quorumtool -s; cat {FILE}"
     elif option == "totem.cluster_name":
         hint += "; a reload does not change the name"
-    elif at_next_start == "nothing" and re.search("provider|crypto|secauth", option):
+    elif later == "nothing" and re.search("provider|crypto|secauth", option):
         hint = "the cluster needs this option, so put it back into corosync.conf on every node"
     if others:
         hint += f"; the next start also changes {listed(f'`{other}`' for other in others[:3])}"
-    at_next_start, now = (
-        "unset" if value == "nothing" else f"`{value}`" for value in (at_next_start, now)
-    )
+    later, now = ("unset" if value == "nothing" else f"`{value}`" for value in (later, now))
     return Finding(
-        f"On {node.name}, `{option}` is {now} in the running corosync, but would be {at_next_start} after "
+        f"On {node.name}, `{option}` is {now} in the running corosync, but would be {later} after "
         "its next start.",
         _hint_at_start_options(node, "-c") or hint,
         command=command,

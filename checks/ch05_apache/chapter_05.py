@@ -21,7 +21,8 @@ LISTEN_EVERYWHERE, LISTEN_LOCALLY = "Listen 80", "Listen 127.0.0.1:80"
 LISTENS = r"^\s*Listen\s+(\S+:)?80\s*$"
 STATUS_URL = "http://127.0.0.1/server-status"
 RESTART = "crm_resource --restart --resource WebSite --timeout 50s"
-#: Stays behind when its last attribute goes, and crmsh shows it as a bare `meta`.
+#: Selects an empty set of WebSite's meta attributes. Such a set stays behind when its last
+#: attribute is deleted, and crmsh shows it as a bare `meta`.
 EMPTY_META = "//primitive[@id='WebSite']/meta_attributes[@id and not(*)]"
 #: Succeeds on a node whose disk has work of this chapter.
 HAS_WORK = IN_CIB + "WebSite"

@@ -54,14 +54,18 @@ def _list_move_constraints(lab: Lab) -> list[str]:
 
 
 def _lower_stickiness(lab: Lab) -> None:
-    """Lower a stickiness that could tie with a move: both resources' values add up."""
+    """Lower a huge stickiness for this experiment, so that it cannot prevent a move.
+
+    A move scores INFINITY. The stickiness of the address and that of Apache add up, and could reach
+    that score, too.
+    """
     first = lab.nodes[0]
     configuration = cib_edits.read(first)
     pairs = configuration.iterfind(".//nvpair[@name='resource-stickiness']")
     huge = [pair for pair in pairs if HUGE_SCORE.fullmatch(pair.get("value", ""))]
     if not huge:
         return
-    with record_cell(lab, "05-apache", "stickiness"):  # so it comes back afterwards
+    with record_cell(lab, "05-apache", "stickiness"):  # halab restores the value afterwards
         for pair in huge:
             pair.set("value", "1000")
         cib_edits.write(first, configuration)

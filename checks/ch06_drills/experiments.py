@@ -102,6 +102,8 @@ def _record_drill(
         return facts
     finally:  # the drill counts, even if a node could not be asked afterwards
         if watch.guess:
+            # `watch.guess` is the student's prediction, and `said` has question -> their answer.
+            # If it answers none of this drill's questions, it was meant for another drill.
             is_about_this_drill = bool(facts.keys() & watch.guess.said.keys())
             if goes_on or not facts or is_about_this_drill:
                 Ledger(watch.lab).enter(fault, watch.guess, watch.history, goes_on=goes_on)

@@ -133,8 +133,8 @@ def _cut_power(lab: Lab, victim: Node, successor: Node) -> Cut:
     """Cut the power of one node while all others except its successor are in standby."""
     others = [node for node in lab if node not in (victim, successor)]
     detection = sum(read_effective_timeouts(lab))
-    with ExitStack() as steering, Probe(lab, holders=True) as probe:
-        steering.enter_context(_in_standby(successor, others))
+    with ExitStack() as standbys, Probe(lab, holders=True) as probe:
+        standbys.enter_context(_in_standby(successor, others))
         with suppress(DeadlinePassed):  # an operation that hangs was reported at the last cut
             patience = spares.SETTLES_WITHIN
             eventually(lambda: pacemaker.idle(successor), within=patience, retry=(StudentError,))
@@ -148,7 +148,7 @@ def _cut_power(lab: Lab, victim: Node, successor: Node) -> Cut:
             )
             samples = probe.history.samples
             servers = {sample.node for sample in samples if sample.node and sample.sent > cut_at}
-            steering.close()
+            standbys.close()  # ends the standby of the other nodes
             if unserved:
                 _move_away(lab, successor)
         finally:
@@ -167,7 +167,7 @@ def _cut_power(lab: Lab, victim: Node, successor: Node) -> Cut:
 
 
 def _move_away(lab: Lab, node: Node) -> None:
-    """Have another node serve, if one can, in place of a node that was not able to."""
+    """Move the service off a node that has failed to serve, if another node can take it."""
     with _in_standby(node, [node]), suppress(DeadlinePassed):
         eventually(lambda: lab.holder() not in (None, node.name), within=spares.SETTLES_WITHIN)
 
@@ -236,7 +236,7 @@ def _recover(lab: Lab) -> None:
     until.all_ready(lab)
     _remove_stray_addresses(lab)
     node.check_output("crm_resource --cleanup")
-    with suppress(DeadlinePassed):
+    with suppress(DeadlinePassed):  # if the cleanup is not enough, the refresh below follows
         eventually(is_healthy, within=20, retry=(StudentError,))
         return
     node.check_output("crm_resource --refresh")

@@ -1,4 +1,8 @@
-"""Undo an experiment of halab 0.6, whose note may still lie on a cluster."""
+"""Undo an experiment of halab 0.6 that a stored cluster may still have.
+
+Before a cell breaks something, halab stores a note with the cell's label, to undo the cell later.
+Such a note can name an experiment that the chapter no longer has.
+"""
 
 from halab.drills.node_repair import APACHE, BACKUP
 from halab.lab.lab import Lab

@@ -1,4 +1,4 @@
-"""The practices of chapter 06, in which the student types the commands of an experiment.
+"""Judge the exercises of chapter 06 that give no points, in which the student types commands.
 
 Each `judge_` function returns whether the commands have reached the task's goal, and a sentence for
 the student.

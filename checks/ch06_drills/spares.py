@@ -125,6 +125,7 @@ def _find_obstacle(node: Node, peer: Node) -> str | None:
         return ""
     if node.name in status.online:
         return f"came back in {'standby' if node.name in status.standby else 'maintenance'}"
+    # The node is offline. That is no obstacle while it boots, or while a timer may still start it.
     if node.run("systemctl is-system-running").stdout.strip() in ("initializing", "starting"):
         return None
     reason = units.explain_why_down(node)

@@ -274,7 +274,7 @@ def _explain_wrong_parameter(lab: Lab, device: stonith.Device, target: str) -> F
     """Ask the device without each of its parameters, and blame the one without which it answers."""
     if device.agent != "fence_xvm":
         return None
-    # An agent that hangs keeps fence_xvm's port on its node.
+    # An agent that still hangs occupies fence_xvm's port, so ask from a node that has none.
     node = next(
         (candidate for candidate in lab if not candidate.run("pidof fence_xvm").ok), lab.nodes[0]
     )

@@ -88,7 +88,10 @@ def _find_missing_device(lab: Lab) -> dict[str, object]:
 
 
 def _plant_wrong_machine(lab: Lab) -> None:
-    """Let the devices fence the third node through a machine whose name lacks the zero."""
+    """Plant the fault: the devices know the third node by a machine that does not exist.
+
+    That machine's name ends in `3` instead of `03`. We then request a fencing, which fails.
+    """
     first, third, machine = lab[1], lab[3], f"{lab.settings.node_name}3"
     first.put(etree.tostring(cib_edits.read(first)).decode(), _BEFORE)
     for device in _list_devices_for(third):
@@ -107,7 +110,11 @@ def _plant_wrong_machine(lab: Lab) -> None:
 
 
 def _repair_devices(lab: Lab) -> bool:
-    """Restore the saved devices if a node has none for its own machine, and tell whether so."""
+    """Undo the planted fault if it is still there, and tell whether it was.
+
+    The fault is there if a node has no device, or one that would switch another machine. Then the
+    devices from before the diagnosis come back, and the student's changes go into a backup.
+    """
     first = lab[1]
 
     def is_right(node: Node) -> bool:

@@ -108,7 +108,7 @@ def _has_returned(watch: Watch[MachinesBefore]) -> bool:
 def _hurry_return(watch: Watch[MachinesBefore]) -> bool:
     """End the delay at boot on each fenced node, and tell whether it is a member again.
 
-    This saves time in the experiments whose lesson is not that delay.
+    Waiting for that delay would only cost time in the experiments that are not about it.
     """
     lost = list_power_losses(watch)
     peers = [node for node in watch.lab if node.name not in lost]

@@ -32,7 +32,7 @@ from ..common import stonith
 
 #: Seconds between two samples of the machines.
 EVERY = 0.1
-#: How long each step may take.
+#: How long each step may take, as the name of a wait in `halab.core.timeouts.WAITS`.
 STEP = "fencing"
 #: If more than this share of the observations could not see into the victim, nothing is proved.
 BLIND = 0.5
@@ -97,8 +97,10 @@ class Drill:
 class Sample(NamedTuple):
     """The state of all machines at one time.
 
-    `at`: when (s). `runs`: node name -> the number that libvirt gave to this run of its domain,
-    None while it is off. `corosync`: whether the victim has restarted, and started corosync."""
+    `at` is that time in seconds. `runs` has node name -> the process id of its machine, which
+    changes with each restart, and is None while it is off. `corosync` says whether the victim has
+    restarted, and started corosync.
+    """
 
     at: float
     runs: dict[str, int | None]
@@ -151,9 +153,9 @@ class Machines:
 def find_restarts(samples: Sequence[Sample]) -> dict[str, float]:
     """Return node name -> when its machine was first seen off or restarted."""
     times: dict[str, float] = {}
-    for at, runs, _ in samples:
-        for name, number in runs.items():
-            if number != samples[0].runs[name]:
+    for at, pids, _ in samples:
+        for name, pid in pids.items():
+            if pid != samples[0].runs[name]:
                 times.setdefault(name, at)
     return times
 
@@ -161,13 +163,13 @@ def find_restarts(samples: Sequence[Sample]) -> dict[str, float]:
 def measure_boot_delay(samples: Sequence[Sample], victim: str) -> float | None:
     """Return the seconds from the victim's restart until corosync ran there; None if never."""
     restarted_at = None
-    for at, runs, corosync in samples:
-        first_run = samples[0].runs[victim]
-        if runs[victim] in (None, first_run):
+    for at, pids, has_corosync in samples:
+        pid_before = samples[0].runs[victim]
+        if pids[victim] in (None, pid_before):
             continue
         if restarted_at is None:
             restarted_at = at
-        if corosync:
+        if has_corosync:
             return at - restarted_at
     return None
 
@@ -201,6 +203,7 @@ def drill_each_node(lab: Lab) -> tuple[Drill, ...]:
     """
     results: list[Drill] = []
     remaining = [node.name for node in lab]
+    # Hide the older core files from `heal`. Closing this stack gives them their names back.
     kept_cores = ExitStack()
     for node in lab:
         kept_cores.enter_context(undone_by(node, RENAME, "kept-core", "core"))
@@ -225,9 +228,8 @@ def drill_each_node(lab: Lab) -> tuple[Drill, ...]:
             if not any(result.unfenced for result in results):
                 if not results or not all(node.answers for node in lab):
                     raise
-                results[-1] = replace(
-                    results[-1], unhealed=error
-                )  # what the drills saw remains true
+                # What the drills saw remains true, so return it together with the error.
+                results[-1] = replace(results[-1], unhealed=error)
         finally:
             kept_cores.close()
     return tuple(results)
@@ -251,19 +253,19 @@ def drill_node(lab: Lab, victim: Node, *, served: bool) -> Drill:
     name = victim.name
     survivors = tuple(node for node in lab if node.name != name)
     others = [node.name for node in survivors]
-    other = survivors[0]
-    since, clock = fencing.read_clock(other), ClockWatch()
+    witness = survivors[0]
+    since, clock = fencing.read_clock(witness), ClockWatch()
     observer = Observer(lab)
-    machines = Machines(lab, victim, time.monotonic())
+    sampler = Machines(lab, victim, time.monotonic())
     with ExitStack() as at_end:
-        observer.start(machines.zero)
+        observer.start(sampler.zero)
         at_end.callback(observer.stop)
-        at_end.enter_context(machines)
+        at_end.enter_context(sampler)
         progress_events.report_step(f"cutting off {name}, which hangs")
-        missing = _cut_off(lab, victim, survivors, machines, since)
+        missed_step = _cut_off(lab, victim, survivors, sampler, since)
         victim.close()
-        missing = missing or _wait_for_return(lab, victim)
-        _report_progress(machines, missing or f"{name} is back")
+        missed_step = missed_step or _wait_for_return(lab, victim)
+        _report_progress(sampler, missed_step or f"{name} is back")
         # Survivors that a minority fenced are booting now.
         eventually(
             lambda: all(node.answers for node in survivors),
@@ -274,18 +276,18 @@ def drill_node(lab: Lab, victim: Node, *, served: bool) -> Drill:
             lambda: _ask_fencers(survivors, name, since),
             within="boot",
             retry=(HalabError,),
-            what=f"{other.name} knows what was fenced",
+            what=f"{witness.name} knows what was fenced",
         )
-        if missing:
+        if missed_step:
             lab.each(_forget_requests, survivors)
     clock.check()
     observations = observer.observations
-    restarts = find_restarts(machines.samples)
-    share = compute_blind_share(observations, name, restarts.get(name))
-    if share > BLIND:
+    restarts = find_restarts(sampler.samples)
+    blind_share = compute_blind_share(observations, name, restarts.get(name))
+    if blind_share > BLIND:
         raise LabError(
             f"the addresses of {name} could not be observed from outside, "
-            f"in {share:.0%} of the observations",
+            f"in {blind_share:.0%} of the observations",
             fix="halab status",
         )
     return Drill(
@@ -295,8 +297,8 @@ def drill_node(lab: Lab, victim: Node, *, served: bool) -> Drill:
         restarted=restarts,
         moved=find_time_of_move(observations, name),
         doubles=tuple(find_doubles(observations)),
-        late=measure_boot_delay(machines.samples, name),
-        missing=missing,
+        late=measure_boot_delay(sampler.samples, name),
+        missing=missed_step,
         attempts=attempts,
     )
 

@@ -59,6 +59,7 @@ def _join(lab: Lab) -> None:
 def _keep_newer_delays(lab: Lab) -> None:
     """Drop the saved fencing delays if the student has chosen others since the experiment."""
     first = lab.node(1)
+    # The delays, in seconds, that the old experiment itself may have set for the first node.
     head_starts = (15, max(15, 6 * lab.settings.token // 1000))
     of_experiment = {f"{first.name}:{time}s" for time in head_starts}
     cib = pacemaker.parse(first.check_output("cat %s", pacemaker.SAVED), "cib")  # it may be down
@@ -75,7 +76,8 @@ def _remove_our_devices(lab: Lab) -> str:
     first = lab.node(1)
     if not first.run("test -e %s", ASIDE).ok:
         return ""
-    member = next(iter(notes.list_healthy(lab)), first)  # after the lie, the first is no member
+    # Take any healthy node: the experiment with the lying agent leaves the first one outside.
+    member = next(iter(notes.list_healthy(lab)), first)
     configuration = cib_edits.read(member)
     removed = sorted(OURS & cib_edits.index_objects(configuration).keys())
     for topology in configuration.findall("fencing-topology"):

@@ -29,7 +29,7 @@ class MachinesBefore:
     """The machines before a cell.
 
     Attributes:
-        runs: node name -> libvirt's number for this run of its machine.
+        runs: node name -> the process id of its machine, which changes with each restart.
         clock: the nodes' time.
         back_after: for the quick restart, the seconds until corosync ran again.
     """
@@ -41,14 +41,14 @@ class MachinesBefore:
 
 def observe_machines(lab: Lab) -> MachinesBefore:
     """Return the state of the machines before a cell, to find out later which have restarted."""
-    runs = {node.name: lab.hypervisor.pid(node.name) for node in lab}
-    return MachinesBefore(runs, fencing.read_clock(lab.node(1)))
+    pids = {node.name: lab.hypervisor.pid(node.name) for node in lab}
+    return MachinesBefore(pids, fencing.read_clock(lab.node(1)))
 
 
 def list_power_losses(watch: Watch[MachinesBefore]) -> list[str]:
     """Return the nodes whose machines have gone off since the cell began, as libvirt sees it."""
-    runs = watch.prepared.runs
-    return [name for name, run in runs.items() if watch.lab.hypervisor.pid(name) != run]
+    pids = watch.prepared.runs
+    return [name for name, pid in pids.items() if watch.lab.hypervisor.pid(name) != pid]
 
 
 def _read_fencing_result(watch: Watch[MachinesBefore], target: Node) -> str:

@@ -16,7 +16,7 @@ from .fencing_setup import NAME, PRIMITIVE, build_host_map
 
 #: The agent that a cell writes.
 LIAR = "/usr/sbin/fence_liar"
-#: Exists on the first node while 0.6.0 has the student's devices or topology aside.
+#: A file on the first node, in which halab 0.6.0 saved the student's devices or topology.
 ASIDE = "/var/lib/halab-topology.xml"
 NO_TOPOLOGY = "cibadmin --delete-all --force --xpath //fencing-topology"
 
@@ -28,9 +28,8 @@ def set_aside(lab: Lab) -> None:
     """
     if notes.is_restore_due(lab) or lab.node(1).run("test -e %s", ASIDE).ok:
         return
-    member = next(
-        iter(notes.list_healthy(lab)), lab.node(1)
-    )  # after the lie, the first is no member
+    # Take any healthy node: the experiment with the lying agent leaves the first one outside.
+    member = next(iter(notes.list_healthy(lab)), lab.node(1))
     student_devices = list(stonith.read_devices(member))
     if not student_devices:
         raise StudentError(

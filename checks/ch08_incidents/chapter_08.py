@@ -1,4 +1,8 @@
-"""The code behind the cells of chapter 08, which draws three incidents for each edition."""
+"""The code behind the cells of chapter 08, which picks three incidents at random.
+
+The choice depends only on the edition, which is a student's variant of the course. So the same
+student always gets the same incidents.
+"""
 
 import random
 
@@ -22,8 +26,10 @@ POOLS = {
 
 def draw_incident(settings: Settings, exercise: str) -> tuple[str, int]:
     """Return the name and the seed of an exercise's incident in the edition of these settings."""
-    draw = random.Random(f"{exercise} {Variant.from_settings(settings).toml}")  # not for secrets
-    return draw.choice(POOLS[exercise]), draw.randrange(10_000)
+    generator = random.Random(
+        f"{exercise} {Variant.from_settings(settings).toml}"
+    )  # not for secrets
+    return generator.choice(POOLS[exercise]), generator.randrange(10_000)
 
 
 def start(lab: Lab, exercise: str) -> None:

@@ -83,7 +83,11 @@ class Specification:
 
 
 def draw_specification(settings: Settings) -> Specification:
-    """Return the specification of the edition that has these settings."""
+    """Return the specification for these settings.
+
+    Its values are random, but the seed comes from the student's variant of the course. So the
+    notebook and the checks get the same specification.
+    """
     draw = random.Random(f"exam {Variant.from_settings(settings).toml}")  # not for secrets
     name = draw.choice(CUSTOMERS)
     taken = [settings.host_address, settings.virtual_ip]

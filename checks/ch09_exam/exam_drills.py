@@ -136,7 +136,7 @@ class Site:
     def _measure_detection(self, victim: Node, since: float) -> float | None:
         """Return the seconds from `since` on the node's clock until Apache's monitor failed."""
         line = f"Result of monitor operation for {self.spec.web_resource} on"
-        with suppress(HalabError, ValueError):
+        with suppress(HalabError, ValueError):  # the node is away, or has logged no such line
             return float(victim.run(NOTICED, f"{since:.3f}", line).stdout) - since
         return None
 
@@ -227,6 +227,7 @@ class Site:
         We may not if corosync's turn comes first. The sleeps must also be equally long, so that
         their end changes no node's head start.
         """
+        # The seconds of the nodes' sleeps. None stands for a node that is not in such a sleep.
         lengths: set[int | None] = {None}
 
         def is_decided() -> bool:

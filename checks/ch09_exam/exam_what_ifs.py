@@ -90,23 +90,28 @@ class WhatIfs:
         """Check that the site moves back or stays as specified, from each node and at any time."""
         address, web = self.spec.address_resource, self.spec.web_resource
         preferred = self.spec.preferred
-        times: list[list[str]] = [[]]
-        times += [[f"--set-datetime={at}"] for at in recovery.list_times_to_simulate(self.cib)]
+        # Options of crm_simulate: none for now, then one for each time that a date rule may affect.
+        time_options: list[list[str]] = [[]]
+        time_options += [
+            [f"--set-datetime={at}"] for at in recovery.list_times_to_simulate(self.cib)
+        ]
         for heir in [name for name in self.names if name != preferred]:
-            # The site begins on the heir. It may move on while the preferred node is away.
+            # Imitate a failover in two steps: force the site onto the heir, and then only ban it
+            # from the preferred node, so that it may move on. Afterwards the student's own rules
+            # return, and we see whether the site goes back.
             state = self.simulate_restart()
-            away = scheduler.copy_with_preference(self.cib, address, preferred, -1_000_000)
+            banned = scheduler.copy_with_preference(self.cib, address, preferred, -1_000_000)
             place = None
-            for rules in (scheduler.only_on(self.cib, address, heir), away):
+            for rules in (scheduler.only_on(self.cib, address, heir), banned):
                 state = _combine_cibs(rules, state)
                 place = scheduler.simulate(self.node, state).after({web: place})[web]
                 state = scheduler.apply_transition(self.node, state)
             state = _combine_cibs(self.cib, state)
             if not place:
                 continue
-            for when in times:
-                after = scheduler.simulate(self.node, state, *when).after({web: place})[web]
-                if (after == preferred) != self.spec.failback:
+            for when in time_options:
+                final = scheduler.simulate(self.node, state, *when).after({web: place})[web]
+                if (final == preferred) != self.spec.failback:
                     does = "stay there" if self.spec.failback else "move back"
                     hours = " at certain times" if when else ""
                     return f"after a failover to {place}, it would {does}{hours}"

@@ -62,10 +62,10 @@ def _reaches_configuration(cib: Element, path: str, denied: list[str]) -> bool:
     if not matches:
         return "/status" not in path  # the user may create what would match
     excluded = set(cib.iterfind("status")) | set(cib.iterfind("status//*"))
-    for other in denied:
+    for denied_path in denied:
         try:
-            excluded |= _select_elements(cib, other)
-        except etree.XPathError:
+            excluded |= _select_elements(cib, denied_path)
+        except etree.XPathError:  # an invalid path denies nothing
             continue
     return bool(matches - excluded)
 

@@ -82,7 +82,7 @@ def tour(lab: Lab) -> dict[str, str]:
 
     A node that did not serve is left out.
     """
-    before = lab.each(lambda node: node.run("cat %s", LOG).stdout)
+    logs_before = lab.each(lambda node: node.run("cat %s", LOG).stdout)
     home = lab.node(lab.holder() or 1)
     served = _pass_site_around(lab, home)
     progress_events.report_step(f"moving the site back to {home.name}")
@@ -94,7 +94,7 @@ def tour(lab: Lab) -> dict[str, str]:
 
     def read_new_alerts() -> dict[str, str]:
         logs = {name: lab.node(name).run("cat %s", LOG).stdout for name in served}
-        return {name: _extract_appended(before[name], text) for name, text in logs.items()}
+        return {name: _extract_appended(logs_before[name], text) for name, text in logs.items()}
 
     progress_events.report_step("reading the alerts of each node")
     wait_for(

@@ -26,7 +26,7 @@ CONSTRAINTS = """<constraints>
 
 
 def read_pingd(node: Node) -> str:
-    """Return the node's attribute `read_pingd`; empty if it has none."""
+    """Return the node's attribute `pingd`; empty if it has none."""
     query = "crm_attribute --node %s --name pingd --lifetime reboot --query --quiet"
     return node.run(query, node.name).stdout.strip()
 

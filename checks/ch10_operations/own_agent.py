@@ -110,6 +110,7 @@ def find_flaw(node: Node) -> Flaw | None:
 def _try_agent(box: Sandbox, text: str = "") -> Flaw | None:
     """Return the first flaw that shows in use. With the agent's `text`, also imitate a boot."""
     flaw = _check_meta_data(box) or _run_tester(box) or _check_port(box)
+    # A flaw that shows only after the program's death is reported last, if nothing else is wrong.
     if flaw and not flaw.after_death:
         return flaw
     return _check_after_boot(box, text) or flaw
@@ -140,15 +141,15 @@ def _check_meta_data(box: Sandbox) -> Flaw | None:
     ocf-tester is of no help here: it blames the file's mode for any failure, and passes any
     parameter.
     """
-    answer = box.run(META_DATA, f"{seconds(WAIT):g}", AGENT)
-    if not answer.ok:
-        error = answer.stderr.strip().partition("\n")[0] or f"exit status {answer.status}"
+    result = box.run(META_DATA, f"{seconds(WAIT):g}", AGENT)
+    if not result.ok:
+        error = result.stderr.strip().partition("\n")[0] or f"exit status {result.status}"
         hint = "run the agent with the argument `meta-data`, and correct that error"
         if error.startswith("timeout:") and "No such file" in error:  # execve(2), ENOENT
             hint = "the file exists, but the interpreter after `#!` does not: correct line 1"
         return Flaw(f"meta-data fails: {error}", hint)
     with suppress(StudentError):  # ocf-tester complains about broken XML
-        described = pacemaker.parse(answer.stdout, "resource-agent")
+        described = pacemaker.parse(result.stdout, "resource-agent")
         if described.find(".//parameter[@name='port']") is None:
             return HIDES_PORT
     return None
@@ -189,24 +190,28 @@ def _check_port(box: Sandbox) -> Flaw | None:
 
 
 def _check_after_boot(box: Sandbox, text: str) -> Flaw | None:
-    """Remove each folder that the agent names and that no boot makes, and try the agent again."""
+    """Return a flaw if the agent needs a folder in /run or /tmp that a boot would not make.
+
+    In the sandbox, we remove each such folder that the agent's source, `text`, names. Then we try a
+    start, a monitor and a stop. Without `text`, nothing is tested.
+    """
     if not text:
         return None
-    lost: list[str] = []
+    removed: list[str] = []
     for folder in box.run(FOLDERS).stdout.splitlines():
         name = re.escape(folder.rpartition("/")[2])
         is_named = re.search(rf"(?m)^[^#\n]*/{name}(?![\w.-])", text)  # not only in a comment
-        if not is_named or _is_inside(folder, lost):
+        if not is_named or _is_inside(folder, removed):
             continue
         if not search_boot_scripts(box.node, name) and box.run(AS_AFTER_BOOT, folder).ok:
-            lost.append(folder)
-    if not lost:
+            removed.append(folder)
+    if not removed:
         return None
     works = _run_action(box, "start") and _await_port(box, used=True) and _await_good_monitor(box)
     if works and _run_action(box, "stop") and _await_port(box, used=False):
         return None
     return Flaw(
-        f"it works only while {' and '.join(lost)} is there, and nothing makes that at boot",
+        f"it works only while {' and '.join(removed)} is there, and nothing makes that at boot",
         "a boot empties /run and /tmp, so let start make the folder, or use `$HA_RSCTMP`",
     )
 

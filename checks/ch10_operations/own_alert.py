@@ -25,7 +25,8 @@ COMMON = {
 }
 RESOURCE = {"kind": "resource", "rsc": "Downloads", "interval": "0", "exec_time": "100"}
 RESOURCE |= {"target_rc": "0", "status": "0"}
-#: An event that is known to get its line, because the drill `tour` has caused a real one.
+#: The control event. The drill `tour` has shown that a real start gets its line in the log. So if
+#: our invented start gets none, the trial cannot see the agent's lines, and proves nothing.
 KNOWN = "a start"
 #: An event, in words -> its own variables.
 EVENTS = {
@@ -62,6 +63,7 @@ def list_calls(cib: Element) -> list[Call]:
     for alert in cib.iterfind("./configuration/alerts/alert"):
         filters = {element.tag for element in alert.iterfind("select/*")}
         kinds = frozenset(kind for kind, tag in FILTERS.items() if tag in filters or not filters)
+        # An alert without recipients is called once, so it stands in for its own recipient.
         for recipient in alert.findall("recipient") or [alert]:
             if _is_enabled(alert) and _is_enabled(recipient):
                 variables = _read_attributes(alert, "instance") | _read_attributes(

@@ -13,7 +13,11 @@ DAMPEN = "5s"
 
 
 def would_stay_on(node: Node, cib: Element) -> bool:
-    """Tell whether the site, once it runs on this node, would stay when its pingd falls to 0."""
+    """Tell whether the site, once it runs on this node, would stay when its pingd falls to 0.
+
+    In a copy of the CIB, a temporary constraint brings the site here. We then delete that
+    constraint, whose id begins with `what-if-`, set `pingd` to 0, and ask the scheduler again.
+    """
     placed = scheduler.only_on(scheduler.copy_without_history(cib, "Site"), "Site", node.name)
     if scheduler.simulate(node, placed).after({}).get(ADDRESS) != node.name:
         return False  # it never gets there, which is the finding of another check

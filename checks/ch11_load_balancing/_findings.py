@@ -1,7 +1,8 @@
 """Explain why a check of chapter 11 has failed.
 
 `test_11_load_balancing.py` calls these functions only after a failure. Their commands change
-nothing on a node.
+nothing on a node. A place is where a drill reaches one HAProxy: the virtual IP, a node's own
+address, or a copy of a node's HAProxy.
 """
 
 import re

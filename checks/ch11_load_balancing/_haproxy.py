@@ -30,6 +30,8 @@ def extract_lines_for_port(text: str, port: int) -> str:
     back_end_names = re.findall(r"(?m)^(?:default|use)_backend (\S+)", front_text)
     involved = front_ends + [proxy for proxy in proxies if proxy.name in back_end_names]
     sections = [proxy.defaults for proxy in involved] + [proxy.text for proxy in involved]
+    # A setting in `SINGLE` is stored under its name, so a later line replaces an earlier one.
+    # Any other line is its own key, and stays.
     effective = {}
     for line in "".join(sections).splitlines():
         single = SINGLE.match(line)

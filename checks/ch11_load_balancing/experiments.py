@@ -57,7 +57,7 @@ def _draw_restarts(watch: Watch) -> Picture:
 def _lift_bans(lab: Lab) -> str:
     """Delete the bans of WebClone, and return what was done.
 
-    If the kernel dies in the cell's loop, it leaves a ban of which no note knows.
+    If the kernel dies in the cell's loop, it leaves a ban that halab has not recorded for undoing.
     """
     bans = "//rsc_location[starts-with(@id, 'cli-ban-WebClone-on-')]"
     if not lab[1].run("cibadmin --query --xpath %s", bans).ok:
@@ -73,12 +73,12 @@ def _is_balanced(watch: Watch) -> bool:
 def _end_drain(lab: Lab) -> str:
     """End the drain of the third node in each HAProxy, and return what was done.
 
-    A drain exists only in the running HAProxy, so no note knows about it.
+    A drain exists only in the running HAProxy, so restoring the cluster's configuration misses it.
     """
     server = lab[3].name
-    ready = f"""echo show stat | {SOCKET} | grep -q ^web,%s,.*,DRAIN &&
+    end_drain = f"""echo show stat | {SOCKET} | grep -q ^web,%s,.*,DRAIN &&
         echo set server web/%s state ready | {SOCKET}"""
-    ended = lab.each(lambda node: node.answers and node.run(ready, server, server).ok)
+    ended = lab.each(lambda node: node.answers and node.run(end_drain, server, server).ok)
     return f"ended the drain of {server}" if any(ended.values()) else ""
 
 
@@ -95,8 +95,8 @@ def _probe_both_addresses(watch: Watch[Node]) -> Iterator[dict[str, Probe]]:
 
 
 def _await_move(watch: Watch) -> None:
-    gone = (None, watch.variables["HOLDER"])
-    wait_for(lambda: watch.lab.holder() not in gone, WAITS["failover"])
+    not_moved = (None, watch.variables["HOLDER"])
+    wait_for(lambda: watch.lab.holder() not in not_moved, WAITS["failover"])
 
 
 @contextmanager

@@ -1,7 +1,8 @@
 """Start copies of chapter 11's daemons, to see what they would do after their next start.
 
-A running daemon does not notice a change of its files. A file's time only tells us when to look,
-because a new comment changes it, too.
+A running daemon does not notice a change of its files. A file that is newer than the daemon proves
+no difference either, because a new comment changes its time, too. So the time only tells us when it
+is worth starting a copy.
 """
 
 import re
@@ -67,19 +68,19 @@ def find_apache_problem(node: Node, parameters: dict[str, str], port: str) -> st
         return ""
     polls = int(10 * seconds("resource"))
     script = quote("SERVER=%s PATIENCE=%s\n", f"{node.address}:{port}", polls) + APACHE
-    answer = agents.run_isolated(node, "Web", parameters, script)
-    if not answer.stdout:
+    trial = agents.run_isolated(node, "Web", parameters, script)
+    if not trial.stdout:
         # AH00558 is only a remark about ServerName.
-        errors = [line for line in answer.stderr.splitlines() if "AH00558" not in line]
+        errors = [line for line in trial.stderr.splitlines() if "AH00558" not in line]
         return f"Apache would not start again: {' '.join(errors[:2])}"
-    sockets, _, page = answer.stdout.partition("\n\n")
+    sockets, _, page = trial.stdout.partition("\n\n")
     ports = parse_ports(sockets)
     if ports != {port}:
         return Problem(
             f"Apache would listen at port {' and '.join(sorted(ports))} after a restart",
             f"leave only one `Listen` line in /etc/apache2 on that node, with port {port}",
         )
-    if "timed out" in answer.stderr:
+    if "timed out" in trial.stderr:
         return ""  # a busy machine; the drills restart Apache anyway
     serves = page.startswith("200\n") and node.name in page
     return "" if serves else "Apache would not serve its page after a restart"

@@ -50,7 +50,11 @@ CONSTRAINT = (
 
 @contextmanager
 def _steer(lab: Lab, resource: str) -> Iterator[Callable[[str, str], None]]:
-    """Give the block a function that sets `CONSTRAINT`, and remove the constraint afterwards."""
+    """Give the block a function that keeps a resource off nodes, and lift that ban afterwards.
+
+    Called with `eq` and a node's name, the function bans the resource from that node. With `ne`, it
+    bans it from all other nodes. Each call replaces the ban of the one before it.
+    """
     first = lab.nodes[0]
 
     def keep_off(operation: str, name: str) -> None:
@@ -69,14 +73,14 @@ def run_at_every_proxy(lab: Lab, test: Callable[[Places], Findings]) -> Findings
     If its files have changed since it read them, the first run also covers a copy with these files.
     """
     holder, virtual = lab.holder(), str(lab.virtual_ip)
-    places, hidden = {VIRTUAL: virtual}, []
+    places, only_at_virtual_ip = {VIRTUAL: virtual}, []
     for node in lab:
         if node.name == holder:
             continue
         if is_listening(node.address, 80, WAITS["fact"]):
             places[node.name] = str(node.address)
         else:
-            hidden.append(node)
+            only_at_virtual_ip.append(node)
     with ExitStack() as copies:
         for node in lab:
             runs = copies.enter_context(next_start.run_haproxy_copy(node))
@@ -85,10 +89,10 @@ def run_at_every_proxy(lab: Lab, test: Callable[[Places], Findings]) -> Findings
                     f"{node.address}:{next_start.PORT}"
                 )
         findings = test(places)
-    if findings or not hidden:
+    if findings or not only_at_virtual_ip:
         return findings
     with _steer(lab, "ClusterIP") as keep_off:
-        for node in hidden:
+        for node in only_at_virtual_ip:
             keep_off("ne", node.name)
             if not wait_for(partial(_serves, lab, node), WAITS["resource"]):
                 return {node.name: "no page, neither at its own address nor at the virtual IP"}
@@ -98,7 +102,11 @@ def run_at_every_proxy(lab: Lab, test: Callable[[Places], Findings]) -> Findings
 
 
 def find_unloaded_file(lab: Lab, findings: Findings) -> str:
-    """Name an HAProxy that failed a drill which a copy with its present files passed, if any."""
+    """Say which node's HAProxy has not read its corrected file; empty if there is none.
+
+    We conclude that if the running HAProxy failed a drill, its files have changed, and the copy
+    with the present files did not fail.
+    """
     holder = lab.holder()
     for node in lab:
         fails = node.name in findings or (node.name == holder and VIRTUAL in findings)
@@ -245,9 +253,9 @@ def wandering_proxy(lab: Lab) -> Findings:
     sides = two_addresses.get_labs_by_mover(lab)
     # Without keepalived, we still test the other address.
     findings = {name: "no node has it" for name, side in sides.items() if not holder_names(side)}
-    home = lab.nodes.index(lab.node(sides["keepalived"].holder() or lab.holder() or 1))
+    home_index = lab.nodes.index(lab.node(sides["keepalived"].holder() or lab.holder() or 1))
     with _steer(lab, "ProxyClone") as keep_off:
-        for heir in lab.nodes[home + 1 :] + lab.nodes[: home + 1]:
+        for heir in lab.nodes[home_index + 1 :] + lab.nodes[: home_index + 1]:
             if tested := {name: side for name, side in sides.items() if name not in findings}:
                 findings |= _check_addresses_follow(lab, tested, heir, keep_off)
     wait_for(lambda: len(_list_proxy_nodes(lab)) == len(lab.nodes) and not chapter_11.missing(lab))
@@ -262,7 +270,11 @@ def _list_proxy_nodes(lab: Lab) -> tuple[str, ...]:
 def _check_addresses_follow(
     lab: Lab, sides: dict[str, Lab], heir: Node, keep_off: Callable[[str, str], None]
 ) -> Findings:
-    """Let only `heir` run HAProxy, and return what is wrong with each address."""
+    """Let only `heir` run HAProxy, and return what is wrong with each address.
+
+    `sides` maps "pacemaker" or "keepalived" to a view of the lab whose virtual IP is the address
+    that this program moves. The result has the same keys. `keep_off` comes from `_steer`.
+    """
     progress_events.report_step(f"letting only {heir.name} run HAProxy")
     keep_off("ne", heir.name)
     if not wait_for(lambda: _list_proxy_nodes(lab) == (heir.name,), WAITS["resource"]):
@@ -294,8 +306,9 @@ def _check_addresses_follow(
 def _does_address_leave(side: Lab, name: str, keep_off: Callable[[str, str], None]) -> bool:
     """Stop HAProxy on the node `name` alone, and tell whether the address leaves that node.
 
-    That is enough for keepalived: a script's `weight` may outweigh the next priority, but not the
-    lowest one.
+    This is keepalived's second chance. Its test script may only lower a node's priority by a
+    `weight`. That can be enough to lose against the next node, but not against the one with the
+    lowest priority, and we accept such an answer.
     """
     progress_events.report_step(f"stopping HAProxy on {name} alone")
     keep_off("eq", name)

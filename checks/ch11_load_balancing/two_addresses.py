@@ -102,17 +102,19 @@ def count_most_holders(drill: Histories) -> dict[str, int]:
 def draw_race(drill: Histories) -> Picture:
     """Draw the requests at both addresses."""
     titles = {name: f"{name}: no page for {gap:.1f} s" for name, gap in measure_gaps(drill).items()}
-    drawn = [Requests.from_history(drill[name]).make_lane(title) for name, title in titles.items()]
+    request_lanes = [
+        Requests.from_history(drill[name]).make_lane(title) for name, title in titles.items()
+    ]
     sentence = f"A power cut of the holder of both addresses. {'; '.join(titles.values())}."
     return lanes.draw_lanes(
-        sentence, drawn, {"a page": lanes.GOOD_COLOUR, "failed": BAD}, "the power cut"
+        sentence, request_lanes, {"a page": lanes.GOOD_COLOUR, "failed": BAD}, "the power cut"
     )
 
 
 def draw_holders(drill: Histories, fault: str) -> Picture:
     """Draw how many nodes held each address."""
     colours = {"no holder": PALE, "one holder": lanes.GOOD_COLOUR, "several holders": BAD}
-    drawn = []
+    holder_lanes = []
     for name, history in drill.items():
         events = []
         for observation in history.observations:
@@ -120,6 +122,6 @@ def draw_holders(drill: Histories, fault: str) -> Picture:
             events.append((observation.at, state or "several holders"))
         double = f"several holders for {history.double_seconds:.1f} s"
         title = f"{name}: {double if history.doubles else 'never several holders'}"
-        drawn.append(lanes.Lane(title, lanes.shift_to_zero(history.fault_at, events)))
-    sentence = f"The holders of 2 addresses. {'; '.join(lane.title for lane in drawn)}."
-    return lanes.draw_lanes(sentence, drawn, colours, fault)
+        holder_lanes.append(lanes.Lane(title, lanes.shift_to_zero(history.fault_at, events)))
+    sentence = f"The holders of 2 addresses. {'; '.join(lane.title for lane in holder_lanes)}."
+    return lanes.draw_lanes(sentence, holder_lanes, colours, fault)

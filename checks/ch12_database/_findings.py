@@ -304,7 +304,7 @@ def explain_by_standby_names(lab: Lab, sentence: str, *, empty: bool) -> Finding
         others = [other.name for other in lab if other is not node]
         try:
             value = query(node.address, f"show {NAMES}")[0][0]
-        except StudentError:
+        except StudentError:  # this server is down, so ask the next
             continue
         is_empty = not value
         if database.find_standby_names_flaw(value, others) and is_empty == empty:

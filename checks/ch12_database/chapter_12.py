@@ -51,16 +51,16 @@ __all__ = [
 
 def stale(lab: Lab) -> list[str]:
     """Write a row, and return the nodes that do not show it soon. Raises StudentError."""
-    run = secrets.randbits(60)
+    run_id = secrets.randbits(60)
     # Whether a standby confirms the row is the question of another check.
-    sql = f"set synchronous_commit = local; insert into rows values ({run}, 0)"
+    sql = f"set synchronous_commit = local; insert into rows values ({run_id}, 0)"
     query(make_address(lab, PRIMARY), sql, "app")
     waiting = list(lab.nodes)
 
     def has_arrived() -> bool:
         for node in list(waiting):
             with suppress(StudentError):  # the other nodes may still have it
-                if query(node.address, f"select n from rows where run = {run}"):
+                if query(node.address, f"select n from rows where run = {run_id}"):
                     waiting.remove(node)
         return not waiting
 

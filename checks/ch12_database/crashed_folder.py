@@ -43,7 +43,7 @@ def save_or_restore(lab: Lab) -> None:
     """Save the victim's folder at the first try, and put it back at the later ones."""
     try:
         server = primary(lab)
-    except StudentError:  # any folder may have the newest rows
+    except StudentError:  # without a primary, any folder may have the newest rows, so touch none
         return
     for node in lab:
         if node.name == server.name or not node.answers:

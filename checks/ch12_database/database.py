@@ -71,12 +71,13 @@ def find_standby_names_flaw(setting: str, standbys: list[str]) -> str:
     counted = re.fullmatch(r"(?is)\s*(?:any|first)?\s*(\d+)\s*\((.*)\)\s*", setting)
     count, listed = (int(counted[1]), counted[2]) if counted else (1, setting)
     names = {name.strip().strip('"').lower() for name in listed.split(",")} - {""}
-    able = [name for name in standbys if name in names or "*" in names]
+    named_standbys = [name for name in standbys if name in names or "*" in names]
     if not names:
         return "it names no synchronous standby"
-    if not able:
+    if not named_standbys:
         return "it names none of the other nodes"
-    return "" if count < len(able) else "the loss of one standby could stop all writes"
+    # A commit waits for `count` standbys, so there must be at least one more to spare.
+    return "" if count < len(named_standbys) else "the loss of one standby could stop all writes"
 
 
 def primary(lab: Lab) -> Node:
@@ -150,7 +151,11 @@ def rejoin(node: Node) -> None:
 
 
 def _build_conninfo(node: Node) -> str:
-    """Return the connection string with which a node streams: maybe no other user may copy."""
+    """Return the connection string with which a node can copy the primary's data.
+
+    It is the node's own `primary_conninfo`, pointed at the primary's address, because the student's
+    rules may allow replication only to the user that it names.
+    """
     configured = node.run(
         f"{logins.AS_POSTGRES} {BIN}/postgres -D {CONFIG} -C primary_conninfo"
     ).stdout

@@ -78,16 +78,16 @@ def _write_during_crash(title: str, watch: Watch[Node]) -> Iterator[None]:
     watch.variables["PRIMARY"] = watch.prepared.name
     with Writer(make_address(lab, PRIMARY)) as client, ThreadPoolExecutor(1) as pool:
         latency = failover.measure_latency(client)
-        cut = pool.submit(_await_cut, lab, ended)
+        cut_time = pool.submit(_await_cut, lab, ended)
         try:
             yield
         finally:
-            off = time.monotonic()
+            power_cut_at = time.monotonic()
             ended.set()
             if action := delete_rules(lab):  # the cell has not reached its last line
                 announce(action)
-        failover.await_heir(client, off)
-    rows = failover.compare_rows(client, cut.result(), off, latency)
+        failover.await_heir(client, power_cut_at)
+    rows = failover.compare_rows(client, cut_time.result(), power_cut_at, latency)
     watch.measured = rows
     DRILLS.add(watch, title, rows)
     watch.failover = (watch.prepared.name, rows.heir, rows.gap)
@@ -95,13 +95,15 @@ def _write_during_crash(title: str, watch: Watch[Node]) -> Iterator[None]:
 
 def _report_rows(watch: Watch) -> dict[str, Fact]:
     rows = watch.measured
-    lost = "A failover keeps only the rows that had reached a standby."
-    gap = (
+    why_lost = "A failover keeps only the rows that had reached a standby."
+    why_gap = (
         "The cluster must notice the loss, fence the node, promote a standby, and move the address."
     )
     return {
-        "lost": Fact("Is an acknowledged row missing?", rows.lost > 0, lost),
-        "seconds": Fact("How long can the client not write?", rows.gap if rows.heir else None, gap),
+        "lost": Fact("Is an acknowledged row missing?", rows.lost > 0, why_lost),
+        "seconds": Fact(
+            "How long can the client not write?", rows.gap if rows.heir else None, why_gap
+        ),
     }
 
 

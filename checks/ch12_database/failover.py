@@ -120,18 +120,18 @@ def _crash(victim: Node, patience: str | float) -> Rows:
         try:
             progress_events.report_step("cutting the replication")
             with drop_packets(victim, replication):
-                cut = time.monotonic()
+                replication_cut_at = time.monotonic()
                 Event().wait(BEHIND)
                 progress_events.report_step(f"cutting the power of {victim.name}")
                 victim.power_off()
-            off = time.monotonic()
-            await_heir(client, off)
+            power_cut_at = time.monotonic()
+            await_heir(client, power_cut_at)
         finally:
             with suppress(HalabError):  # the fence device may start it at this moment
                 victim.start()
     progress_events.report_step(f"waiting for the boot of {victim.name}")
     victim.wait_for_ssh()
-    return compare_rows(client, cut, off, latency)
+    return compare_rows(client, replication_cut_at, power_cut_at, latency)
 
 
 def _await_acknowledgements(
@@ -148,52 +148,55 @@ def compare_rows(client: Writer, cut: float, off: float, latency: float) -> Rows
 
     `cut` and `off` are the monotonic times at which the replication and the power were cut.
     """
-    later = client.acknowledged(since=off)
-    stored = client.stored() if later else None
+    by_heir = client.acknowledged(since=off)
+    stored = client.stored() if by_heir else None
     events: list[tuple[float, str]] = []
     for write in client.writes:
         lost = write.outcome == "acknowledged" and stored is not None and write.number not in stored
         events.append((write.at - off, "acknowledged, and lost" if lost else write.outcome))
-    last = max(write.at for write in client.acknowledged() if write.at < off)
-    end_of_gap = later[0] if later else client.writes[-1]
+    last_acknowledged_at = max(write.at for write in client.acknowledged() if write.at < off)
+    end_of_gap = by_heir[0] if by_heir else client.writes[-1]
     return Rows(
         events=events,
-        acknowledged_alone=len(client.acknowledged(since=cut)) - len(later),
-        gap=end_of_gap.at - last,
+        acknowledged_alone=len(client.acknowledged(since=cut)) - len(by_heir),
+        gap=end_of_gap.at - last_acknowledged_at,
         latency=latency,
-        heir=later[0].server if later else "",
+        heir=by_heir[0].server if by_heir else "",
     )
 
 
 def crash_and_rejoin(lab: Lab) -> Rows:
     """Crash the primary for the checks, and then make the cluster as whole as possible."""
+    # Errors of the waits and repairs are ignored, so that they cannot hide the drill's result.
     with suppress(HalabError):
         until_whole(lab)
-    old = primary(lab)
-    slots = query(old.address, SLOTS)
-    with record_copy_as_undo(old):
-        rows = _crash(old, patience="fact")  # on a busy machine, every write may take a second
+    old_primary = primary(lab)
+    slots = query(old_primary.address, SLOTS)
+    with record_copy_as_undo(old_primary):
+        rows = _crash(
+            old_primary, patience="fact"
+        )  # on a busy machine, every write may take a second
         with suppress(HalabError):
-            if old.name in missing(lab):
-                copy_primary(old, keep_settings=True)  # the next grading must find the same
+            if old_primary.name in missing(lab):
+                copy_primary(old_primary, keep_settings=True)  # the next grading must find the same
     with suppress(HalabError):
         until_whole(lab)
         for (slot,) in slots:  # a copy has none (pg_basebackup omits pg_replslot)
-            if [slot] not in query(old.address, SLOTS):
-                query(old.address, f"select pg_create_physical_replication_slot('{slot}')")
-        forget_failures(old)
+            if [slot] not in query(old_primary.address, SLOTS):
+                query(old_primary.address, f"select pg_create_physical_replication_slot('{slot}')")
+        forget_failures(old_primary)
     return rows
 
 
 def draw(drills: dict[str, Rows]) -> Picture:
     """Draw one lane of rows for each drill."""
     require_measured(drills, "the rows during the crash")
-    drawn, facts = [], []
+    row_lanes, facts = [], []
     for name, rows in drills.items():
         # Other pictures draw "failed" in red. Here such a row is harmless: the client knows of it.
         events = [(at, "not written" if fate == "failed" else fate) for at, fate in rows.events]
-        drawn.append(lanes.Lane(f"{name}: {rows!r}", events))
+        row_lanes.append(lanes.Lane(f"{name}: {rows!r}", events))
         facts.append(f"{name}: {rows!r}, no write for {rows.gap:.1f} s")
     return lanes.draw_lanes(
-        f"The primary dies. {'; '.join(facts)}.", drawn, COLOURS, "the power cut"
+        f"The primary dies. {'; '.join(facts)}.", row_lanes, COLOURS, "the power cut"
     )

@@ -234,18 +234,18 @@ def _require_one_place(node: Node, cib: Element, resource: str) -> None:
 
 def _require_enough_time(node: Node, cib: Element, resource: str) -> None:
     """Raise Mismatch if the start or the stop of a resource times out before it can end."""
-    too_short = {}
+    short = {}
     for (name, operation), limit in effective.compute_timeouts(node, cib).items():
         if name == resource and operation in ("start", "stop") and limit <= TOO_SHORT_TIMEOUT:
-            too_short[operation] = f"{limit} ms"
+            short[operation] = f"{limit} ms"
     require(
-        not too_short,
+        not short,
         expected=f"{resource} may take more than {TOO_SHORT_TIMEOUT / 1000:g} s to start and "
         "to stop",
-        observed=too_short,
+        observed=short,
         command=f"crm configure show {resource}",
         says=lambda: Finding(
-            f"The {min(too_short)} of {resource} times out after only {too_short[min(too_short)]}, so it could "
+            f"The {min(short)} of {resource} times out after only {short[min(short)]}, so it could "
             "fail although it works.",
             "raise the `timeout` of that operation, or leave it out",
             f"`crm configure edit {resource}` opens the definition",
