@@ -109,7 +109,7 @@ def test_a_cell_displays_the_text_of_a_command_and_rewords_only_its_messages(
     program.chmod(0o755)
     monkeypatch.setattr(sys, "executable", os.fspath(program))
     shown = []
-    monkeypatch.setattr("IPython.display.display", shown.append)
+    monkeypatch.setattr(begin, "display", shown.append)
     assert begin.run_halab("incident", "ticket") == 0
     assert [json.dumps(one.blocks) for one in shown] == [json.dumps(text.blocks)]
     assert capsys.readouterr().out == "Run `halab.incident.hint()`.\n"

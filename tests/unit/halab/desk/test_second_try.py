@@ -77,7 +77,7 @@ def test_a_property_is_named_with_the_value_that_it_has_again(cell, configuratio
 def test_roles_that_an_undo_removes_are_named_and_so_is_what_stays(cell, configuration, capsys):
     configuration.append(etree.XML('<acls><acl_role id="look"/><acl_target id="viewer"/></acls>'))
     lab = SimpleNamespace(nodes=[ThisMachine()])
-    with patch("halab.experiments.undo_experiments.restore"):
+    with patch.object(second_try, "restore_saved_configuration"):
         for _ in range(2):  # the second time, there is nothing to tell
             with second_try.begin_try(
                 lab, exercises.find("viewer"), lambda undo: configuration.find("acls").clear()

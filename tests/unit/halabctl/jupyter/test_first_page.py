@@ -181,7 +181,7 @@ def test_only_the_overview_is_rewritten_and_only_after_a_change(overview, settin
     overview.refresh()
     page = overview.page.read_text()
     assert "✔ 16 of 16" in page and "(/user/anna/cluster/)" in page
-    assert page.endswith("A note of my own.") and page.update_rows("Part one") == 1
+    assert page.endswith("A note of my own.") and page.count("Part one") == 1
 
 
 def test_a_begun_chapter_counts_its_solved_exercises(overview):

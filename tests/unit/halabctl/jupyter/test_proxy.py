@@ -195,4 +195,4 @@ def test_the_explanation_keeps_its_port(monkeypatch, why):
             assert not waiting.done()
 
     asyncio.run(asked())
-    assert ("another terminal" in page.explanation(Path("work"))[-1]) == ("user" in why)
+    assert ("another terminal" in page.explain_end(Path("work"))[-1]) == ("user" in why)
