@@ -46,6 +46,7 @@ def parse_addresses(text: str | bytes) -> dict[str, Place] | None:
         return None
     places: dict[str, Place] = {}
     for link in links:
+        # ip(8) prints a name and flags for each interface with an address, so this is other text.
         if link.addr_info and not (link.ifname and "flags" in link.model_fields_set):
             return None
         for address in link.addr_info:

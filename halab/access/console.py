@@ -91,9 +91,9 @@ class Console:
         """Leave a normal login shell behind for the next person, and close the connection."""
         with self._cleanup, suppress(OSError, pexpect.TIMEOUT, pexpect.EOF):
             pty, self._spawned = self._spawned, None
-            if (
-                pty and self._has_plain_shell
-            ):  # a person needs echo, and a terminal that editors know
+            # Our plain shell has no echo and a dumb terminal, which a person could not work with.
+            # The quotes in le''ft keep the echo of the command from matching its output.
+            if pty and self._has_plain_shell:
                 self._has_plain_shell = False
                 pty.sendline("stty echo cols 80; echo le''ft; TERM=vt220 exec bash --login")
                 pty.expect("left\r?\n", timeout=seconds(1))
@@ -225,6 +225,7 @@ class Console:
         self._pty.sendline(
             "unset HISTFILE; stty -echo cols 200; PS1='# ' PS2='' IGNOREEOF=9999; echo re''ady"
         )
+        # `expect` returns the index of what it has found, so 0 means that the shell is ready.
         return not self._pty.expect(["ready\r?\n", pexpect.TIMEOUT], timeout=seconds(5))
 
 

@@ -76,6 +76,7 @@ class Ssh:
     def __init__(self, node: Identity, key: Path, known_hosts: Path) -> None:
         self.node, self.key, self.known_hosts = node, key, known_hosts
         self.user = node.machine.user if node.machine else "root"
+        # The prefix that makes a command run as root.
         self.root = "" if self.user == "root" else "/usr/bin/sudo --non-interactive "
         self._client: paramiko.SSHClient | None = None
 

@@ -19,8 +19,8 @@ from halab.cluster.fencing import read_clock
 from halab.core.errors import HalabError, StudentError
 from halab.core.shell import Shell
 
-#: Kind of event -> the program that writes it, and its text; the group, if any, is what it is
-#: about.
+#: Kind of event -> the program that logs it, and a pattern for its message. The pattern's group, if
+#: it has one, becomes `Event.about`, such as the name of a node or of a resource.
 PATTERNS = {
     "token lost": ("corosync", r"\[TOTEM \] A processor failed, forming new configuration"),
     "membership": ("corosync", r"\[TOTEM \] A new membership \(\S+\) was formed\. ?(Members.*)?"),
@@ -143,6 +143,7 @@ def measure_clock_offset(node: Shell) -> float:
         sent = time.monotonic()
         node_time = read_clock(node)
         received = time.monotonic()
+        # (how long the question took, the offset): `min` then picks the quickest reading.
         readings.append((received - sent, node_time - (sent + received) / 2))
     return min(readings)[1]
 

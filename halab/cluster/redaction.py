@@ -18,7 +18,8 @@ HARMLESS = r"""
     | pgctl | psql | pgdata | pgdba | pghost | pgport | config | logfile | socketdir | tmpdir
     | rep_mode | node_list | master_ip | repuser | replication_slot_name | restart_on_promote
     | device | directory | fstype | drbd_resource"""
-#: The word `token` before a value, unless that is a short number: corosync's `token` is a time.
+#: The word `token` before a value that may be a secret. A short number is none, because corosync's
+#: option `token` is a time.
 TOKEN = r"(?<![a-z])token(?=\ ?=(?!\ ?\d{1,5}(?:m?s)?(?![^\s`,;\"'])))"
 #: A secret inside a sentence, such as `passwd=abc`. The group is the key in front of it.
 IN_PROSE = re.compile(

@@ -83,6 +83,7 @@ class Transition:
 
 def read_graph(graph: Element) -> Transition:
     """Return the operations in a transition graph, and their order."""
+    # Both have an action's id as their key. An action's successors wait directly for it.
     operations: dict[str, Operation] = {}
     successors: dict[str, set[str]] = defaultdict(set)
     for synapse in graph.iterfind("synapse"):
@@ -140,7 +141,7 @@ def find_reachable(successors: dict[str, set[str]], start: str) -> set[str]:
 def simulate(node: Shell, cib: Element, *options: str) -> Transition:
     """Return what pacemaker would do with this CIB. `options` are those of crm_simulate(8).
 
-    Raises as `graph` does.
+    Raises as `compute_graph` does.
     """
     return read_graph(compute_graph(node, cib, *options))
 
@@ -157,7 +158,7 @@ def compute_graph(node: Shell, cib: Element, *options: str) -> Element:
 def apply_transition(node: Shell, cib: Element, *options: str) -> Element:
     """Return the CIB as it would be after the transition, if every operation succeeded.
 
-    Raises as `graph` does.
+    Raises as `compute_graph` does.
     """
     command = f"{SAVING_COMMAND} --simulate --save-output $file"
     return pacemaker.parse(_run_crm_simulate(node, cib, command, *options), "cib")
@@ -166,7 +167,7 @@ def apply_transition(node: Shell, cib: Element, *options: str) -> Element:
 def compute_scores(node: Shell, cib: Element, names: Collection[str]) -> list[tuple[str, str]]:
     """Return (node, score) for these resources and groups, in pacemaker's own order.
 
-    Raises as `graph` does.
+    Raises as `compute_graph` does.
     """
     command = "crm_simulate --xml-pipe --show-scores --output-as=xml"
     answer = pacemaker.parse_result(_run_crm_simulate(node, cib, command))

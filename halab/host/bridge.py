@@ -159,10 +159,11 @@ class OpenVSwitch:
         try:
             yield
         finally:
-            self._delete_flows(f"{COOKIE + fault_id:#x}/-1")
+            self._delete_flows(f"{COOKIE + fault_id:#x}/-1")  # the mask -1 compares all bits
 
     def heal(self) -> None:
         """Remove all drop rules. Safe to repeat."""
+        # VALUE/MASK: the mask compares only the upper half, which all faults' cookies share.
         self._delete_flows(f"{COOKIE:#x}/{LOWER_HALF << 32:#x}")
 
     def _list_matches(self, senders: list[str], receivers: list[str]) -> Iterator[str]:

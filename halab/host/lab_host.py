@@ -116,10 +116,12 @@ class Host:
 
     @property
     def outdated(self) -> bool:
-        """True while it runs the code of an earlier halab."""
+        """True while the lab host runs, and an earlier release of halab has started it."""
         if record := self.readable_record:
             return record.revision != REVISION and (self.inside or bool(self.holders()))
-        return (self.folder / "host.json").exists() and bool(self.holders())  # not migrated yet
+        return (self.folder / "host.json").exists() and bool(
+            self.holders()
+        )  # the record's old place
 
     def refuse_outdated(self) -> None:
         """Raise LabError if it is `outdated`. Only `stop`, `down` and `status` work then."""

@@ -198,6 +198,7 @@ class Network(LabNetwork):
 
     def set_masquerading(self, on: bool) -> None:
         """Translate the nodes' addresses to the host's own on the way out, or not (nft(8))."""
+        # Declaring the table first lets us delete it without an error, even if it did not exist.
         rules = f"table ip {TABLE} {{}}\ndelete table ip {TABLE}\n"
         if on:
             settings = self.settings

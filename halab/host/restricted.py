@@ -16,7 +16,8 @@ import sys
 #: The calls that set a file's mode -> the index of that argument. mkdir(2) ignores both bits.
 MODE = {"chmod": 1, "fchmod": 1, "fchmodat": 2, "fchmodat2": 2, "creat": 1, "open": 2, "openat": 3}
 MODE |= {"mknod": 1, "mknodat": 2}
-#: Call -> its error. A filter cannot read these calls' arguments; on ENOSYS, programs fall back.
+#: The calls that are always refused -> their error. A filter cannot read the arguments of these
+#: three. ENOSYS says that the kernel lacks a call, so programs fall back to an older one.
 REFUSED = dict.fromkeys(("openat2", "io_uring_setup", "setxattrat"), errno.ENOSYS)
 #: A file capability is an extended attribute (capabilities(7)).
 REFUSED |= dict.fromkeys(("setxattr", "lsetxattr", "fsetxattr"), errno.ENOTSUP)

@@ -118,7 +118,7 @@ def practice_mark(paths: LabPaths) -> Path:
 
 
 def find_cluster_before_practice(paths: LabPaths) -> int:
-    """Return the number of the kept cluster that comes back after the incidents, or 0."""
+    """Return the number of the student's cluster that waits during incidents or the tour, or 0."""
     recorded_number = _read_mark(practice_mark(paths))
     for kept in list_kept(paths):
         if str(kept.number) == recorded_number:
@@ -195,6 +195,7 @@ def list_needing_consent(paths: LabPaths, by: str = "", spare: int = 0) -> list[
     student_clusters = [
         kept for kept in list_kept(paths) if not kept.maker and kept.number != returning_number
     ]
+    # One place must stay free for the present cluster.
     surplus = select_surplus(student_clusters, keep=MAX_KEPT - 1, spare=spare)
     return [kept for kept in surplus if not given_up_mark(paths, kept.number).exists()]
 

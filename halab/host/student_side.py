@@ -19,6 +19,7 @@ USER, MOUNTS, IPC = 10, 11, 12
 def is_here() -> bool:
     """Tell whether this process runs on the student's side."""
     mapping = Path("/proc/self/uid_map").read_text().split()
+    # The second word is the id that this namespace's root has on the machine.
     return mapping[1:2] == [str(STUDENTS.outside)]
 
 

@@ -27,7 +27,7 @@ class Result(BaseModel):
 
     verdicts: str
     state: str
-    #: They may name the cause. None: no check has looked for it yet.
+    #: What the chapters' checks say, which may name the cause. None if they have not run yet.
     details: str | None = None
     #: `verdicts` as fields. The records of halab 0.8 and earlier lack them.
     criteria: list[Criterion] = []
@@ -45,12 +45,13 @@ class Attempt(BaseModel):
     explained: list[float] = []
     #: When each check began. The last one of a solved incident ends the time to repair.
     checks: list[float] = []
-    #: From when on which node served the page; None: no node did.
+    #: (time, node) for each change of the node that serves the page. The node is None in an outage.
     served: list[tuple[float, str | None]] = []
-    #: A check crashes nodes. So its outages do not count, and the logs are read before the first.
+    #: True while a check runs. It crashes nodes, so outages are not recorded meanwhile.
     checking: bool = False
     #: False on the cluster of an optional chapter, where one node's page is not the service.
     watched: bool = True
+    #: Lines of the nodes' logs, read before the first check could add its own.
     logged: list[str] = []
     debriefing: str = ""
     #: `debriefing` as fields. The records of halab 0.8 and earlier lack them.

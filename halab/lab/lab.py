@@ -107,9 +107,8 @@ class Lab:
         step. Raises DeadlinePassed, LabError."""
         network_guard.require_lab_host(self.settings)
         if self.settings.capabilities.makes_nodes:
-            if saved_clusters.stopped_mark(
-                self.settings.paths
-            ).exists():  # or it would make new disks
+            # A stopped cluster must boot from its own disks first, or its nodes would get new ones.
+            if saved_clusters.stopped_mark(self.settings.paths).exists():
                 Client(self.settings.paths.broker).ask("resume_cluster", dict)
             line("setting up the network")
             self.network.up()

@@ -34,6 +34,8 @@ ExecStart=/usr/lib/systemd/systemd-socket-proxyd 127.0.0.1:{INTERNAL_PORT}
 Environment=PCSD_BIND_ADDR=127.0.0.1 PCSD_PORT={INTERNAL_PORT} PCSD_WORKER_COUNT=2
 """,
 }
+#: A script that installs `UNITS` once, and writes the tokens. It does nothing if a user has set
+#: pcsd up. `allow` fills in the commands for {units} and {tokens}.
 ALLOW = f"""set -e
 if ! test -L /etc/systemd/system/sockets.target.wants/pcsd-on-demand.socket; then
     test -z "$(ls {STATE})" || exit 0

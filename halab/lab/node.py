@@ -74,7 +74,9 @@ class Node:
         def run() -> Result:
             return self.ssh.run(line, seconds(timeout), input, login=login)
 
-        # Checks that change nothing share their facts, and grading records each answer.
+        # Two layers may answer in place of the node: the recording of a grading, if it is played
+        # back, and the cache of read-only commands. The last arguments identify the command in
+        # that recording.
         return answers.ask(
             lambda: FACT_CACHE.ask(self.name, line, input, run),
             Result,

@@ -124,7 +124,7 @@ class Observer:
         self._thread = threading.Thread(target=self._read, daemon=True)
         self._thread.start()
         if not self._has_observed.wait(seconds("fact")):
-            self.stop()
+            self.stop()  # it raises LabError, because there was no observation
         return self
 
     def stop(self) -> None:

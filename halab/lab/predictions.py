@@ -1,8 +1,8 @@
 """The predictions that the lab's broker records, so that a check can rely on them.
 
 A notebook registers a prediction before it breaks something. The broker itself records whether the
-power of a node was cut afterwards. Only root can write this record, but students can write the
-ledger.
+power of a node was cut afterwards. Only root can write this record, unlike the student's own list
+of predictions (`LabPaths.ledger`).
 """
 
 import time
