@@ -29,14 +29,20 @@ def offer_fitting_cluster(lab: Lab, chapter: Outline, run_halab: Callable[..., i
         run_halab("up", "--empty", quiet=True)
     assessment = ClusterAssessment(lab, chapter)
     while offer := assessment.offer:
-        present, consequences = assessment.present, _describe_consequences(assessment, offer)
+        present_when_asked, consequences = (
+            assessment.present,
+            _describe_consequences(assessment, offer),
+        )
         agreed = False
         with suppress(EOFError):
             agreed = asking.confirm(consequences, "Go ahead?")
+        # The student may have taken long. The answer counts only if the question is still the same;
+        # otherwise we ask again.
         assessment = ClusterAssessment(lab, chapter)
-        if (assessment.present, assessment.offer) != (present, offer) or _describe_consequences(
-            assessment, offer
-        ) != consequences:
+        if (assessment.present, assessment.offer) != (
+            present_when_asked,
+            offer,
+        ) or _describe_consequences(assessment, offer) != consequences:
             continue  # another notebook has changed the lab meanwhile
         if agreed:
             _switch_cluster(assessment, offer, run_halab)

@@ -65,6 +65,7 @@ def refuse(error: HalabError) -> NoReturn:
     """Raise the error. In a batch run, fail all later cells too, because nbval would go on."""
     if os.environ.get(RELAYED) == PARALLEL:
         error.fix = "run pytest without -n, because cells and chapters must run in their order"
+    # The transformer below replaces the text of every later cell by these lines.
     code = ["from halab.core.errors import UsageError\n", f"raise UsageError({str(error)!r})\n"]
     if is_running() and (shell := get_ipython()):
         shell.input_transformers_cleanup.append(lambda lines: code)

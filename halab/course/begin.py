@@ -91,9 +91,8 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
         return lab
     if manifest.optional and not earlier_manifests:  # no chapter has made its nodes
         lab.up()
-    if clusters.is_practice_cluster(
-        lab
-    ):  # in a batch run, or in a chapter with incidents of its own
+    # An incident's cluster is still here only in a batch run, or if the chapter has incidents.
+    if clusters.is_practice_cluster(lab):
         notebook_wording.print_reworded(INCIDENT_CLUSTER_NOTICE)
     if manifest.rebuilds and optional_packages.has_begun(lab, manifest):
         _print_how_to_go_on(lab, manifest, chapter)
@@ -128,7 +127,7 @@ def _print_how_to_go_on(lab: Lab, manifest: manifests.Manifest, chapter: str) ->
 def _warn_if_chapter_is_done(lab: Lab, manifest: manifests.Manifest, chapter: str) -> None:
     """Print a notice if the cluster already has what the chapter is about to build."""
     result = prerequisites.make_prerequisite(manifest)
-    with suppress(HalabError):  # a state that nobody can ask for yet has not been reached
+    with suppress(HalabError):  # if the nodes cannot answer, the chapter is not done
         if prerequisites.can_examine_result(manifest) and not result.missing(lab):
             print(
                 f"This lab is beyond the start of this chapter: it has {result.what}. "

@@ -33,11 +33,14 @@ class Bookmark(BaseModel):
     solved: str | None = None
     #: The chapter for which halab has built or copied it, until a person enters one.
     made_for: str = ""
-    #: The chapters with `anytime` that have changed it. They do not move the place.
+    #: The side chapters that have changed it: those whose manifest has `anytime`, so that a student
+    #: may do them between others. They leave `chapter` and `cell` as they are.
     visits: list[str] = []
-    #: `saved_clusters.read_last_boot` when the bookmark last moved.
+    #: What `saved_clusters.read_last_boot` returned when the bookmark last moved. If that differs
+    #: now, the nodes have booted since.
     boot: str = ""
-    #: (chapter, cell) of what must still run, because the student has gone back.
+    #: (chapter, cell id) for each cell that must run again, because the student has repeated an
+    #: earlier one that undoes its work.
     due: list[tuple[str, str]] = []
     #: For the next kernel: the last prediction, its experiment, and the measured outages.
     guess: dict[str, JsonValue] = {}
@@ -73,7 +76,7 @@ class Bookmark(BaseModel):
 
     @property
     def step_number(self) -> int:
-        """The number of the next step; 0 if an update has removed its cell."""
+        """The number of the next step, which is a code cell; 0 if an update has removed it."""
         if not self.cell:
             return len(outlines.read_steps(self.chapter))
         step = outlines.find(self.chapter, self.cell)

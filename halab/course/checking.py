@@ -54,7 +54,7 @@ def check(chapter: str, only: str | None = None) -> None:
             return
         try:
             _check_exercise(chapter, exercise)
-        except FellShort:
+        except FellShort:  # a batch run goes on after an optional exercise
             if questions.is_interactive() or not exercise.optional:
                 raise
         return
@@ -110,9 +110,9 @@ def show_cause_of_failure(cell: str, last_exercise: Exercise | None) -> None:
 
     `cell` is the cell's id. If no chapter has that cell, only `last_exercise` is checked.
     """
-    chapter, only = "", []
+    chapter, check_ids = "", []
     if last_exercise:
-        chapter, only = last_exercise.chapter, list(last_exercise.checks)
+        chapter, check_ids = last_exercise.chapter, list(last_exercise.checks)
     kernel_chapter = exercises.this_kernel.chapter
     ids_by_chapter = questions.read_cell_ids()
     # A teacher's chapter may have the same ids as one of ours, so this kernel's chapter wins.
@@ -120,12 +120,12 @@ def show_cause_of_failure(cell: str, last_exercise: Exercise | None) -> None:
     for name, cell_ids in ids_by_chapter.items():
         if cell in cell_ids and (name == kernel_chapter or not is_in_kernel_chapter):
             ids_so_far = cell_ids[: cell_ids.index(cell) + 1]
-            chapter, only = name, exercises.list_answered_checks(name, ids_so_far)
+            chapter, check_ids = name, exercises.list_answered_checks(name, ids_so_far)
     # Checks that inject faults must not run unless the student asks for them.
-    if not only or checked_chapters.breaks_cluster(chapter):
+    if not check_ids or checked_chapters.breaks_cluster(chapter):
         return
     try:
-        report = _run_checks(chapter, prepare_report_path(f"{chapter}-cause"), only=only)
+        report = _run_checks(chapter, prepare_report_path(f"{chapter}-cause"), only=check_ids)
     finally:
         progress_events.publish(progress_events.Step("end"))  # the cell has ended before
     graded = report.chapter(chapter)
@@ -202,7 +202,8 @@ def _grade(chapter: str, exercise: Exercise | None = None) -> Chapter:
     finished_chapters.discard(chapter)
     report, note_on_unsaved_report = _grade_and_save(path, outlines.read(chapter), exercise)
     graded = report.chapter(chapter)
-    if exercise:  # exercises share their checks; only these have points of their own
+    # Exercises may share checks, so only the table of an incident or an exam shows points.
+    if exercise:
         graded._scored = exercise.kind in ("incident", "exam") and graded.max_points > 0
     graded._note = note_on_unsaved_report or _describe_missing_answers(graded, exercise)
     if not (exercise or graded.exit_code or graded._note):
@@ -306,9 +307,8 @@ def _make_failure_error(subject: str, graded: Chapter, fix: str) -> FellShort:
     elif nodes_off := progress.describe_nodes_off(get_current_lab()):
         problem, fix = f"halab could not check {subject}, because {nodes_off}", _POWER_ON_ADVICE
     else:
-        first_problem = next(
-            check for check in graded.checks if not check.is_good
-        )  # others may need it
+        # We name the first one, because the later ones may only be skipped for its sake.
+        first_problem = next(check for check in graded.checks if not check.is_good)
         reason = _sanitize(first_problem.message).removeprefix("could not be checked: ")
         problem = f"halab could not check {subject}: {reason}"
     return FellShort(problem + _describe_for_log(graded), fix=fix)
@@ -356,7 +356,8 @@ def _find_blocking_exercise(exercise: Exercise, graded: Chapter) -> Exercise | N
 
 def _is_later(other: Exercise, exercise: Exercise) -> bool:
     """Tell whether the exercise `other` comes after `exercise` in the course."""
-    names = [*exercises.read_all(), exercise.name]  # a teacher may have retired it
+    # An exercise that a teacher has retired is in no chapter, so it counts as the last one.
+    names = [*exercises.read_all(), exercise.name]
     return names.index(exercises.unique_key(other)) > names.index(exercises.unique_key(exercise))
 
 

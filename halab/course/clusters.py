@@ -75,6 +75,8 @@ def enter(lab: Lab) -> None:
     paths = lab.settings.paths
     if not saved_clusters.read_maker(paths) or is_in_command():
         return
+    # The cluster's maker is the command that has built it. An empty maker means the student. With
+    # EARLIER, it stays halab's, but no command may remove it without a copy.
     is_visit = is_practice_cluster(lab) or saved_clusters.is_run_in_progress(paths)
     with suppress(HalabError):  # SSH works without the broker, and the cluster gets a copy anyway
         make_broker_client(lab).ask(
@@ -88,8 +90,11 @@ def is_practice_cluster(lab: Lab) -> bool:
 
 
 def is_tour_cluster(lab: Lab) -> bool:
-    """Tell whether the lab has the tour's cluster. False for the command that is building it."""
-    with suppress(OSError, ValueError):
+    """Tell whether the lab has the tour's cluster. False for the command that is building it.
+
+    The tour's file has the id of that command during the build, and is empty afterwards.
+    """
+    with suppress(OSError, ValueError):  # without that file, there is no tour
         return is_practice_cluster(lab) and read_text(_tour_file(lab)) != os.environ.get(
             COMMAND_VARIABLE
         )
@@ -216,7 +221,7 @@ def give_up(lab: Lab, clusters: list[saved_clusters.Replaced]) -> None:
 
 
 def begin_practice(lab: Lab, print_line: LinePrinter) -> None:
-    """Make room for an incident's cluster. The student's waits until the practice ends."""
+    """Make room for an incident's cluster. The student's own is kept, and comes back afterwards."""
     if is_practice_cluster(lab):
         make_room(lab, saved_clusters.INCIDENT, print_line)
         _tour_file(lab).unlink(missing_ok=True)

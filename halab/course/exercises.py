@@ -55,8 +55,9 @@ class Exercise:
     def gets_check_cell(self) -> bool:
         """Whether a student's edition adds a cell that checks this exercise.
 
-        A practice gets none, nor does an optional exercise without checks. An incident with `after`
-        gets none either, because that cell checks it already.
+        A practice, in which the student only tries a command, gets none. Nor does an optional
+        exercise without checks. An incident with `after` gets none either, because that cell checks
+        it already.
         """
         if self.kind == "incident":
             return self.after == self.cell

@@ -37,7 +37,8 @@ def list_passed_exercises(graded: Chapter, only: Exercise | None = None) -> list
     passed_ids = {check.id for check in graded.checks if check.is_good}
     names = []
     for exercise in [only] if only else exercises.list_in_chapter(graded.name):
-        # A chapter's checks also pass for a student who skips an optional exercise.
+        # A chapter's checks also pass for a student who skips an optional exercise. So such an
+        # exercise counts only if it was checked by itself, or is an incident.
         counts = only or not exercise.optional or exercise.kind == "incident"
         if counts and exercise.checks and passed_ids.issuperset(exercise.checks):
             names.append(exercise.name)
@@ -59,7 +60,7 @@ def describe_missing_answers(folder: Path, chapter: str, passed_names: list[str]
     program = build_python_command(
         "halabctl.editions.missing_answers", str(folder), chapter, *passed_names
     )
-    with suppress(HalabError):
+    with suppress(HalabError):  # the note is only a courtesy, and must not fail the check
         return run_here(
             *program, input=json.dumps(CELL_RUN_TIMES).encode(), timeout=seconds(30)
         ).stdout.strip()

@@ -64,27 +64,27 @@ def remove_from(notebook: NotebookNode) -> dict[int, str]:
     The notebook's markers must be tidy (`solution_markers.tidy`). Returns the index of each marked
     cell -> a message for the author.
     """
-    slips = {}
-    shown = [
+    messages_by_index = {}
+    students_cells = [
         (index, cell)
         for index, cell in enumerate(notebook.cells)
         if not solution_markers.is_removed(cell)
     ]
-    for position, (index, cell) in enumerate(shown):
+    for position, (index, cell) in enumerate(students_cells):
         if cell.cell_type != "code" or MARKUP_MAGIC.match(cell.source):
             _drop_comments(cell)
         is_task = False  # the text right above an exercise describes its task
-        if position + 1 < len(shown):
-            _, next_cell = shown[position + 1]
+        if position + 1 < len(students_cells):
+            _, next_cell = students_cells[position + 1]
             description = next_cell.metadata.get("halab")
             is_task = isinstance(description, dict) and "exercise" in description
         if hider := next(find_hiders(cell, is_task=is_task), ""):
-            slips[index] = (
+            messages_by_index[index] = (
                 f"{hider} hides something that students would get; put that part between {BEGIN} "
                 f'and {END}, or give the cell the tag "{FOR_STUDENTS}" if students may see it'
             )
             solution_markers.mark_as_solution(cell)
-    return slips
+    return messages_by_index
 
 
 def find_hiders(cell: NotebookNode, *, is_task: bool = False) -> Iterator[str]:
@@ -105,6 +105,7 @@ def find_hiders(cell: NotebookNode, *, is_task: bool = False) -> Iterator[str]:
             yield f'the metadata "{key}"'
     if cell.cell_type == "markdown" or MARKUP_MAGIC.match(text):
         has_folded_directive = FOLDED_DIRECTIVE.search(text)
+        # Blank out quoted code, because a fold or a tag in it hides nothing.
         for kind, start, end in _find_code_and_comments(text):
             if kind != "comment":
                 text = text[:start] + "x" * (end - start) + text[end:]

@@ -44,7 +44,7 @@ class Incident(BaseModel):
     debriefing: str = Field(min_length=1)
 
     def draw_values(self, seed: int, settings: Settings) -> dict[str, str]:
-        """Return variable -> value. The seed picks the nodes' roles, and each of `values`."""
+        """Return variable -> value. The seed picks the nodes' roles, and one of each `values`."""
         generator = random.Random(f"{self.name} {seed}")  # not for secrets
         nodes = generator.sample(
             [node.name for node in settings.identities], min(settings.nodes, 3)
@@ -91,7 +91,8 @@ def _read_incident(path: Path, cause_paths: dict[str, Path]) -> Incident:
                 raise ValueError(f"causes: {name} is no incident without causes of its own")
             causes.append(_read_incident(cause_paths[name], {}))
         for cause in reversed(causes):
-            fault = f"{cause.fault.strip()}\n{cause.trigger}"  # its trigger may undo the next fault
+            # A cause's trigger runs right after its fault. Later, it might undo the next fault.
+            fault = f"{cause.fault.strip()}\n{cause.trigger}"
             texts = {"fault": fault, "repair": cause.repair, "debriefing": cause.debriefing}
             for key, text in texts.items():
                 fields[key] = f"{text.strip()}\n\n{fields.get(key, '')}".strip()

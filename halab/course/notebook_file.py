@@ -40,9 +40,9 @@ def load(path: Path) -> tuple[NotebookNode, dict[int, str]]:
         assign_ids(notebook, path.name[:2])
         if is_handed_out(notebook):
             _replace_stubs(notebook)
-        slips = solution_markers.tidy(notebook, foreign=not is_handed_out(notebook))
+        mistakes = solution_markers.tidy(notebook, foreign=not is_handed_out(notebook))
         if path.parent != NOTEBOOKS and not is_handed_out(notebook):  # a teacher's own chapter
-            slips = hidden_content.remove_from(notebook) | slips
+            mistakes = hidden_content.remove_from(notebook) | mistakes
         descriptions = [cell.metadata.get("halab") for cell in notebook.cells]
         exercise_names = [
             description.get("exercise")
@@ -50,14 +50,14 @@ def load(path: Path) -> tuple[NotebookNode, dict[int, str]]:
             if isinstance(description, dict)
         ]
         for index, cell in enumerate(notebook.cells):
-            if slip := describe_broken_exercise(cell, exercise_names):
-                slips[index] = slip
+            if mistake := describe_broken_exercise(cell, exercise_names):
+                mistakes[index] = mistake
                 cell.metadata.pop("halab", None)
                 solution_markers.mark_as_solution(cell)
     except (OSError, ValueError, TypeError, AttributeError, LookupError) as error:
         message = f"{path} cannot be read as a notebook: {error}"
         raise UsageError(message, fix="open it in JupyterLab, and save it") from None
-    return notebook, slips
+    return notebook, mistakes
 
 
 def _replace_stubs(notebook: NotebookNode) -> None:
@@ -93,6 +93,7 @@ def assign_ids(notebook: NotebookNode, chapter_number: str) -> None:
             digest = text_digest(cell.source)
             name = description.get("exercise", digest) if isinstance(description, dict) else digest
             cell.id = f"{chapter_number}-cell-{name}"
+            # If that id is invalid or taken, hash it again until it is neither.
             while (
                 len(cell.id) > MAX_ID_LENGTH or not CELL_ID.fullmatch(str(name)) or cell.id in taken
             ):

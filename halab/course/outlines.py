@@ -26,7 +26,11 @@ CONNECTING_LINE = re.compile(r"(?m)^lab = halab\.(begin|lab)\(")
 
 @dataclass(frozen=True)
 class Step:
-    """A code cell. `anchor` is the id of the text that introduces it, or else its own."""
+    """One code cell of a chapter.
+
+    `number` is its index among the chapter's steps, and `cell` its id. `anchor` is the id of the
+    cell to which a link leads: the text that introduces this one, or else this one itself.
+    """
 
     chapter: str
     number: int
@@ -173,7 +177,8 @@ def read_steps(chapter: str) -> tuple[Step, ...]:
             if checked.after == cell.id:
                 title = f'the check of "{checked.name}"'
                 outline.append(Step(chapter, len(outline), check_id, anchor=check_id, title=title))
-    # No author can tag an added cell, so a check inside an experiment takes the next step's tag.
+    # No author can tag the check cells that an edition adds. If the step after one continues an
+    # experiment, the check lies inside that experiment, so it gets `needs_previous`, too.
     for step in reversed(outline[:-1]):
         if step.cell in check_cells and outline[step.number + 1].needs_previous:
             outline[step.number] = replace(step, needs_previous=True)

@@ -23,8 +23,9 @@ def is_answer(source: str, exercise: Exercise | None, node_name: str = "pacemake
     fetched = FETCHED.search(source.lstrip().partition("\n")[0])
     if MISSING in lines or (fetched and fetched[1] == compute_fingerprint(source, node_name)):
         return False
-    given = re.sub(rf"(?s){BEGIN}.*?{END}", "", exercise.text) if exercise else ""
-    added_lines = Counter(lines) - Counter(_list_code_lines(given, "pacemaker"))
+    given_text = re.sub(rf"(?s){BEGIN}.*?{END}", "", exercise.text) if exercise else ""
+    added_lines = Counter(lines) - Counter(_list_code_lines(given_text, "pacemaker"))
+    # A cell that still has the solution's markers is our own complete one, which is an answer.
     return BEGIN in source or bool(added_lines)
 
 

@@ -120,6 +120,7 @@ def resembles_marker(line: str) -> bool:
         secret = "".join(rest)
         # Short words are near too many others, as in "## Solution steps" and "# start solr".
         is_edge = edge in EDGES or is_near(edge, ("BEGIN", "END"), 0.65)
+        # The same letters in another order, such as EDN.
         is_swapped = sorted(edge) in map(sorted, EDGES)
         if (is_edge or is_swapped) and (secret in ("SOL", "SOLN") or is_near(secret, SECRETS, 0.8)):
             return True
@@ -143,7 +144,7 @@ def tidy(notebook: NotebookNode, complete: bool = True, foreign: bool = True) ->
     doubtful, too.
     """
     slips = {}
-    unclosed_index = None
+    unclosed_index = None  # the last cell with markers, if its last one is a BEGIN
     for index, cell in enumerate(notebook.cells):
         lines = re.split(r"\r\n?|\n", cell.source)
         edges = [parsed[0] for parsed in map(parse_marker, lines) if parsed]
@@ -234,7 +235,8 @@ def find_foreign_marks(cell: NotebookNode) -> Iterator[str]:
 def find_marked_lines(source: str, cell_type: str) -> tuple[str, ...]:
     """Return the place of each line of a cell that may mark a secret outside our markers."""
     places = []
-    # A part keeps its lines, so that their numbers stay right. So does the title of a fold.
+    # Reduce each marked part to its first marker, and put each fold's title on one line. Both keep
+    # their newlines, so that the line numbers stay right.
     text = match_parts(*KINDS).sub(lambda match: BEGIN + "\n" * match[0].count("\n"), source)
     text = FOLD.sub(lambda match: " ".join(match[0].split()) + "\n" * match[0].count("\n"), text)
     lines = text.split("\n")

@@ -4,9 +4,10 @@
     >>> assessment.whose, assessment.fit, assessment.offer
     ('your cluster of chapter 11-load-balancing', <Fit.OTHER: 5>, Offer(number=None, …))
 
-A chapter's first cell proposes the `choose_offer`, any other cell asks `blocks_cells`, a check asks
-`is_foreign`, and the first page calls `find_place`. The answers come from the cluster's bookmark,
-or from the nodes' disks if there is no reliable bookmark.
+A chapter's first cell proposes the assessment's `offer`, any other cell asks `blocks_cells`, a
+check asks `is_foreign`, and the first page calls `find_place`. The answers come from the cluster's
+bookmark, which records how far the student has come, or from the nodes' disks if there is no
+reliable bookmark.
 """
 
 from contextlib import suppress
@@ -66,6 +67,7 @@ class ClusterAssessment:
     def __init__(self, lab: Lab, chapter: Outline) -> None:
         self.lab, self.chapter = lab, chapter
         self.paths = lab.settings.paths
+        # The lab has the cluster of an incident or of the tour, and the student's own is kept.
         self.in_practice = clusters.is_practice_cluster(lab)
         self.bookmark = bookmarks.read(self.paths)
 
@@ -290,7 +292,14 @@ def judge_fit(bookmark: Bookmark, chapter: Outline) -> Fit:
 def choose_offer(chapter: Outline, present: Bookmark, kept: list[KeptCluster]) -> Offer | None:
     """Return the cluster that a chapter should get; None if the present one fits.
 
-    `kept` are the student's own clusters, the oldest first.
+    `kept` are the student's own clusters, the oldest first. We prefer, in this order:
+
+    - the present one, if it was built for the chapter, has begun it, or has it as next main chapter;
+    - the newest kept one on which the chapter has begun;
+    - the present one or a copy of it, if the chapter can begin on it;
+    - the present one, if it has been through the chapter and still has its result;
+    - a copy of the newest finished kept one on which the chapter can begin;
+    - a new one that halab builds.
     """
     manifest, present_fit = chapter.manifest, judge_fit(present, chapter)
     if present_fit is Fit.OWN:
@@ -333,6 +342,7 @@ def _is_finished(record: saved_clusters.Replaced, bookmark: Bookmark) -> bool:
     chapter = outlines.read(bookmark.chapter)
     if chapter.manifest.optional or not record.chapters:  # halab has not counted these results
         return not bookmark.cell
+    # `record.chapters` counts the chapters whose results it had. That must include this one.
     return bookmark.cell in ("", UNKNOWN) and record.chapters > len(chapter.before)
 
 

@@ -48,15 +48,14 @@ def make_host_script(lab: Lab, cell: str) -> str:
     It stops at the first failing line, and its streams are joined. A command that asks something
     gets no answer, instead of waiting for one.
     """
-    # timeout(1) ends a cell that takes too long, so we still get what the cell has printed.
+    # timeout(1) ends a cell a little before our own deadline, so we still get what it has printed.
     limit = f"--preserve-status --signal ALRM {0.95 * seconds(DEADLINE):g}"
     text = _no_terminal.HOST_PREAMBLE + _add_preamble(lab, cell)
     # With `host = "system"`, a cell lacks our environment.
     if uri := virsh_address.get_uri(lab.settings):
         text = f"export LIBVIRT_DEFAULT_URI={shlex.quote(uri)}; {text}"
-    output = (
-        f">(trap '' ALRM; {build_limit_filter()})"  # that signal reaches the whole process group
-    )
+    # timeout(1) sends ALRM to the whole process group, and the filter of the output must survive.
+    output = f">(trap '' ALRM; {build_limit_filter()})"
     bash = _long_cells.make_bash_command(text)
     # The redirection is a command of its own. Otherwise, a daemon that the cell starts would
     # inherit bash's copy of the pipe, and keep the cell from ending.

@@ -43,15 +43,14 @@ def split_commands(cell: str) -> list[str]:
     """
     commands = []
     command: list[str] = []
-    missing = ""
+    missing = ""  # what bash says that the lines in `command` lack; empty if they are complete
     for line in cell.splitlines():
         is_continued = bool(command) and command[-1].endswith("\\")
         command.append(line)
         if line.endswith("\\"):
             continue
-        if is_continued or _may_change_missing_end(
-            line, missing
-        ):  # asking bash about each line would take minutes
+        # Asking bash about every line of a long text would take minutes.
+        if is_continued or _may_change_missing_end(line, missing):
             missing = describe_missing_end("\n".join(command))
         if not missing:
             commands.append("\n".join(command).strip())

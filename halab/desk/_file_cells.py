@@ -21,7 +21,8 @@ FIXED_OPTIONS = """mcastport knet_transport keyfile key ip_version netmtu wait_f
     priority allow_knet_handle_fallback move_to_root_cgroup qb_ipc_type state_dir""".split()
 #: For str.translate: corrects what comes along with text from a web page or from Windows.
 PASTE_CORRECTIONS = str.maketrans({"\u00a0": " ", "\u202f": " ", "\r": None})
-#: Writes its input into a file, unless that file has this digest.
+#: Writes its input into a file, unless that file has a given SHA-256 digest already. The four
+#: arguments are the path, the path, the digest and the path.
 WRITE_SCRIPT = (
     "if test -s %s && sha256sum %s | grep -q ^%s; then cat > /dev/null; else cat > %s; fi"
 )
@@ -81,7 +82,8 @@ def adapt_corosync_conf(node: Shell, path: str, text: str, graded: bool) -> str:
     present_file = node.run("cat -- %s", _require_absolute(path)).stdout
     present_name = CLUSTER_NAME.search(present_file)
     running = {"totem.cluster_name": present_name[2].strip()} if present_name else {}
-    with suppress(StudentError):  # the file may be what the student wants to repair
+    # Corosync may be down because of this very file. Then we keep only the name that the file has.
+    with suppress(StudentError):
         running = corosync.parse_settings(corosync.ask(node, corosync.SETTINGS_COMMAND))
     name = running.get("totem.cluster_name")
     if not name:
@@ -135,7 +137,8 @@ def write(node: Shell, path: str, text: str) -> str:
     """Write a file on a node, and return a sentence about it. It keeps its owner and its mode."""
     path = _require_absolute(path)
     data = text.encode(errors="replace")
-    # IPython ends every cell with a newline, also that of a file which had none.
+    # IPython ends every cell with a newline, also that of a file which had none. A file that
+    # differs from the cell only by that newline has this digest, and is left as it is.
     digest = hashlib.sha256(data.removesuffix(b"\n")).hexdigest()
     result = node.run(WRITE_SCRIPT, path, path, digest, path, input=data)
     if not result.ok:

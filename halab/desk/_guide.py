@@ -60,7 +60,8 @@ class Guide:
         self.before: Bookmark | None = None
         #: The bookmark's `due` before the running cell added its follow-ups.
         self.was_due: list[tuple[str, str]] | None = None
-        #: The last cell that changed the cluster was a step back, so a failure may be its fault.
+        #: The last cell that changed the cluster was one that the student had passed already. If a
+        #: later cell fails, that repeat may be the cause.
         self.correcting = False
         #: The running cell only shows something, and later cells have changed the cluster since.
         self.outdated = False
@@ -109,7 +110,7 @@ class Guide:
                 self.lab, _directions.describe_unfit_cluster(chapter, assessment.whose)
             )
             return False
-        if assessment.in_practice:
+        if assessment.in_practice:  # the cluster of an incident or the tour has no bookmark to move
             return True
         bookmark = assessment.bookmark
         if chapter.manifest.anytime:  # the bookmark stays in the main chapter
@@ -134,6 +135,7 @@ class Guide:
         if step.changes:
             if not self._admit_change(step, bookmark, later_chapter):
                 return False
+        # This cell only shows something. Its text is outdated if the cluster has changed since.
         elif not (step.starts_over or step.is_check or self.correcting or later_chapter == UNKNOWN):
             later_changes = [later for later in chapter.steps[step.number :] if later.changes]
             self.outdated = bool(later_chapter) or any(map(bookmark.has_passed, later_changes))
@@ -150,10 +152,10 @@ class Guide:
         if later_chapter and not self._may_go_back(step, bookmark, later_chapter, follow_ups):
             return False
         self.correcting = bool(later_chapter) or bookmark.has_passed(step)
-        due = [(follow_up.chapter, follow_up.cell) for follow_up in follow_ups]
+        newly_due = [(follow_up.chapter, follow_up.cell) for follow_up in follow_ups]
         if step != bookmark.find_next_step(paths):
             self.was_due = bookmark.due
-            bookmark.due = due + [place for place in bookmark.due if place not in due]
+            bookmark.due = newly_due + [place for place in bookmark.due if place not in newly_due]
         # We write it now, because the kernel may not see this cell's end.
         bookmarks.write(
             paths, bookmark if later_chapter else self._move_bookmark_to(step, bookmark)
@@ -280,8 +282,8 @@ class Guide:
                 _directions.describe_moved_on(lab, bookmark),
             )
         else:
-            ready = "This notebook is connected to your lab."
-            _directions.show(lab, _directions.describe_due_cells(bookmark), ready)
+            greeting = "This notebook is connected to your lab."
+            _directions.show(lab, _directions.describe_due_cells(bookmark), greeting)
 
     def _finish_step(self, step: Step) -> None:
         """Move the bookmark past a cell that has succeeded, and say what must follow it."""

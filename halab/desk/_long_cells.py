@@ -5,8 +5,8 @@ import shlex
 
 from halab.core.errors import StudentError
 
-#: The bytes of a cell that runs as one script. A console takes one command at a time, so there it
-#: is the number of lines.
+#: The most bytes that a cell may have if it runs as one script. A console takes one command at a
+#: time, so there the same number limits the lines instead.
 LIMIT = 131_000
 #: Linux refuses an argument of this many bytes (execve(2), MAX_ARG_STRLEN).
 MAX_ARGUMENT_BYTES = 131_072
@@ -34,6 +34,7 @@ def make_bash_command(text: str) -> str:
         return f"bash -c {shlex.quote(text)}"
     part_length = MAX_ARGUMENT_BYTES // 5  # a character has up to four bytes
     parts = [text[start : start + part_length] for start in range(0, len(text), part_length)]
+    # Each part is an argument. The new bash joins them, clears its arguments, and runs the text.
     return shlex.join(["bash", "-c", 'eval "set --; $(printf %s "$@")"', "bash", *parts])
 
 

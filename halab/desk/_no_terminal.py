@@ -10,8 +10,9 @@ from halab.core.command import Result
 
 #: What every cell begins with.
 ENVIRONMENT = "unset TERM; export LC_ALL=C.UTF-8 PAGER=cat"
-#: The lab host has no sudo that works, and needs none. The second part ends each program that has
-#: made the cell's output its input, as vi does.
+#: What a `%%host` cell begins with. It first defines a `sudo` that simply runs its command, because
+#: the cell is root already, and the real one does not work there. Then it starts a loop that kills
+#: each program which reads from the cell's own output, as vi does without a terminal.
 HOST_PREAMBLE = (
     """sudo() { case $1 in -*) echo 'you are root here; leave out sudo' >&2; return 1; esac; """
     """env "$@"; }; export -f sudo; """
@@ -74,15 +75,15 @@ def warn_if_endless(cell: str) -> None:
 def make_advice(result: Result, cell: str) -> str:
     """Say what to do if a program of this cell wanted a terminal or an answer; else return ""."""
     cell = re.sub(r"([\\|]) *\n", r"\1 ", cell)  # such a line goes on in the next one
-    silent, alternative = (
+    silent_command, alternative = (
         SILENT_COMMAND.search(cell),
         f"{_explain_how_to_get_terminal(result.where)}\n {ONLY_CELLS}",
     )
-    if silent and silent["shell"]:
-        return NO_SHELL.format(silent["shell"], alternative)
-    if (silent and not silent["asks"]) or has_wanted_terminal(result.stdout):
+    if silent_command and silent_command["shell"]:
+        return NO_SHELL.format(silent_command["shell"], alternative)
+    if (silent_command and not silent_command["asks"]) or has_wanted_terminal(result.stdout):
         return NO_TERMINAL.format(alternative)
-    if silent or (not result.ok and QUESTION.search(result.stdout[-2000:])):
+    if silent_command or (not result.ok and QUESTION.search(result.stdout[-2000:])):
         return NO_ANSWER.format(alternative)
     return ""
 

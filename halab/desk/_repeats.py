@@ -22,7 +22,7 @@ REFUSAL = re.compile(
     r"|another server might be running|target server must be shut down"
 )
 REPEAT_ADVICE = "if you have run this cell before, that is the reason, and you can go on"
-#: The answers that have run in this kernel without failing.
+#: The texts of the exercises' cells that have run in this kernel without failing.
 _successful_answers: set[str] = set()
 
 
@@ -40,9 +40,10 @@ def explain_refusal(output: str) -> Iterator[None]:
 
 @contextmanager
 def explain_only_real_repeat(cell: str) -> Iterator[None]:
-    """Remove the advice from the block's error, unless this answer has succeeded before.
+    """Remove `REPEAT_ADVICE` from the block's error, unless this cell's text has succeeded before.
 
-    In a new answer, such a refusal means a wrong name.
+    If a student's new answer gets an error such as "does not exist", the cause is a wrong name in
+    it, and no repeat.
     """
     is_repeat = cell in _successful_answers
     _successful_answers.add(cell)

@@ -85,17 +85,18 @@ def _find_prediction(
     guess = variables.get("guess")
     if not isinstance(guess, Prediction) or not experiment.facts:
         return None
+    # A prediction belongs to the first experiment that runs after it.
     is_for_this_experiment = experiment_of_prediction.setdefault(guess, label) == label
     return guess if is_for_this_experiment or experiment.continues else None
 
 
 def _summarize_failover(history: History) -> tuple[str | None, str | None, float]:
     """Return the node that answered before the fault, the one at the end, and the outage (s)."""
-    before = [
+    servers_before = [
         sample.node for sample in history.samples if sample.node and sample.sent <= history.fault_at
     ]
-    after = history.samples[-1].node if history.samples else None
-    return before[-1] if before else None, after, history.longest
+    last_server = history.samples[-1].node if history.samples else None
+    return servers_before[-1] if servers_before else None, last_server, history.longest
 
 
 def _make_output_metadata(

@@ -34,7 +34,7 @@ _NOT_CONNECTED = (
     "This notebook is not connected to your lab yet. Run the first two code cells at its top, "
     "which may be folded, and then this cell again."
 )
-#: The errors that an earlier answer can cause.
+#: The errors that a wrong answer to an earlier exercise can cause in a later cell.
 ERRORS_FROM_ANSWERS = (DeadlinePassed, Unreachable, CommandFailed)
 EXPLAINED_ERRORS = (KeyboardInterrupt, NameError, AttributeError, TypeError, SyntaxError)
 #: Words of other languages -> how Python writes them.
@@ -65,10 +65,8 @@ SHELL_COMMAND = re.compile(
 
 def install(shell: Any) -> None:
     """Let an IPython shell show one line for these errors, not a traceback."""
-    if (
-        _explain_pasted_character in shell.events.callbacks["post_run_cell"]
-    ):  # the kernel has installed them
-        return
+    if _explain_pasted_character in shell.events.callbacks["post_run_cell"]:
+        return  # these hooks are installed already
     shell.set_custom_exc(EXPLAINED_ERRORS, _show_exception)
     shell._showtraceback = partial(_show_error_or_refusal, shell._showtraceback)
     shell.show_usage_error = partial(_show_wrong_magic, shell)

@@ -114,9 +114,8 @@ def _draw(boxes: list[Box], virtual_ip: str, bridge: str, stopped: list[str], wi
     box_width = width / columns - 2 * MARGIN
     labels = [_list_labels(box, boxes, virtual_ip, box_width) for box in boxes]
     label_heights = [sum(_measure_label(text) for text, _ in node_labels) for node_labels in labels]
-    box_height = (
-        3 * LINE_HEIGHT + max(label_heights) + 2 * MARGIN
-    )  # three lines: name, address and state
+    # Above its labels, a box has three lines: name, address and state.
+    box_height = 3 * LINE_HEIGHT + max(label_heights) + 2 * MARGIN
     row_height = box_height + BRIDGE_HEIGHT
     height = rows * row_height + LABEL_HEIGHT * len(stopped) + MARGIN
     figure = Figure(figsize=(width / PIXELS_PER_INCH, height / PIXELS_PER_INCH))
@@ -171,7 +170,7 @@ def _draw_node(
 def _draw_labels(
     axes: Axes, labels: list[tuple[str, str]], x: float, top: float, width: float
 ) -> None:
-    """Draw (text, colour) labels below each other. A label in SHEET gets a resource's outline."""
+    """Draw (text, colour) labels below each other. The colour SHEET gives only an outline."""
     for text, fill in labels:
         edge, ink = (RESOURCE, RESOURCE) if fill == SHEET else (fill, TEXT)
         pill = {"boxstyle": "round,pad=0.25", "fc": fill, "ec": edge, "lw": 1}

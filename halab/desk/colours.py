@@ -1,4 +1,7 @@
-"""The colours of all pictures, drawn or live. One colour means one thing throughout the course."""
+"""The colours of all pictures: the figures in cells, and JupyterLab's live picture of the cluster.
+
+One colour means one thing throughout the course.
+"""
 
 INK = "#263238"
 PALE = "#eceff1"
@@ -7,14 +10,14 @@ GOOD = "#2e7d32"
 BAD = "#c62828"
 OFF = "#546e7a"
 SERIES = ("#1565c0", "#bf4d00", "#6a1b9a", "#00707a", "#4b7a25", "#ad1457")
-#: What each of these means. An unpromoted instance of a resource has only an outline.
+#: The same six colours by what they stand for. An unpromoted resource has only an outline.
 RESOURCE, ADDRESS, DC, COROSYNC, RECOVERY, FENCING = SERIES
-#: The background of a drawn picture.
+#: The background of a figure.
 SHEET = "#ffffff"
 #: Text on a bar or a label in one of the strong colours above.
 TEXT = "#fefefe"
 
-#: Each colour of a drawn picture -> the one that replaces it in a dark theme. Text has a contrast
+#: Each colour of a figure -> the one that replaces it in a dark theme. Text has a contrast
 #: of 4.5 or more in both themes (WCAG 2.2, 1.4.3).
 DARK = {
     INK: "#eceff1",

@@ -17,7 +17,7 @@ from halab.drills.measure import SERVICE, explain
 lazy from halab.drills.history import History
 lazy from halab.lab.observations import Observation
 
-#: The terms of a gap in order, and their colours.
+#: The phases of an outage (`halab.drills.measure.Terms`) in order, and their colours.
 TERM_COLOURS = {
     "detection": OFF,
     "consensus": SERIES[3],
@@ -41,7 +41,7 @@ EVENT_LABELS = {
 OUTAGE_STYLE: dict[str, Any] = {"color": BAD, "alpha": 0.2, "lw": 0}
 #: The height of a node's lane and of a row with names of events, in pixels.
 LANE_HEIGHT, ROW_HEIGHT = 26, 16
-#: Least distance between the lines of two pages, in pixels.
+#: Each page that the client got is a short vertical line. Their least distance, in pixels.
 MIN_PAGE_DISTANCE = 4
 
 
@@ -223,7 +223,7 @@ def thin_out(times: list[float], min_gap: float) -> list[float]:
 
 def _draw_pages(axes: Axes, lane: int, times: list[float], colour: str) -> None:
     """Draw a short line for each page. All lines are one path, which keeps the file small."""
-    gap = float("nan")
+    gap = float("nan")  # matplotlib lifts the pen at such a point
     x = [value for at in times for value in (at, at, gap)]
     axes.plot(x, [lane - 0.14, lane + 0.14, gap] * len(times), color=colour, lw=0.8)
 

@@ -271,6 +271,7 @@ class LabMagics(Magics):
             if getattr(args, option) and not args.watch:
                 raise UsageError(f"`--{option}` only says what to watch", fix="add `--watch LABEL`")
         attempt = self._begin_try(lab, args, run_undo)
+        # A practice is an exercise without points, in which the student only tries a command.
         is_practice = args.exercise and self.last_exercise and self.last_exercise.kind == "practice"
         if is_practice and saved_clusters.is_grading_lab(lab.settings.paths):
             print("This exercise gives no points and must cost none, so grading leaves it out.")

@@ -137,7 +137,8 @@ def narrate(now: str = "working", *, has_heartbeat: bool = True) -> Iterator[Non
     With `has_heartbeat`, a line says after each silence that the work `now` goes on.
     """
     listener = progress_events.connect_to_parent()
-    # A kernel has one of these variables. The outputs of a batch run have no steps.
+    # Show no steps in a kernel that no person watches, because the outputs of a batch run must be
+    # the same each time. A kernel has one of these two variables.
     if (
         not listener
         and {"JPY_PARENT_PID", RELAYED} & os.environ.keys()

@@ -44,7 +44,7 @@ FONT_PIXELS = 12
 FONT_POINTS = FONT_PIXELS * 0.75
 #: The room to the right of the axes, for half a label of the x axis, in pixels.
 RIGHT_MARGIN = 16
-#: What an entry of a key needs beside its text, in pixels: the example, and the spaces around it.
+#: What an entry of a legend needs beside its text, in pixels: its sample, and the spaces around it.
 LEGEND_ENTRY_PADDING = 38
 STYLE: Any = {
     "figure.dpi": PIXELS_PER_INCH,
@@ -160,7 +160,7 @@ def measure_text(text: str, weight: str = "normal") -> float:
     return width * FONT_PIXELS / FONT_POINTS
 
 
-#: What the colours of a drawing mean: text -> an example, or several on top of each other.
+#: A drawing's legend, also called its key: text -> a sample, or several on top of each other.
 Key = Mapping[str, Artist | tuple[Artist, ...]]
 
 

@@ -39,7 +39,8 @@ KILL_START_SCRIPT = """for pid in $(pgrep -f '/ocf/resource[.]d/[^ ]* start$'); 
 done"""
 #: Objects that only an exercise's `undo` removes.
 UNDOABLE_PATHS = ("acls/*", "alerts/alert")
-#: Follows the lines that say what was taken back. The merge looks for "from your last try".
+#: Follows the lines that say what was taken back. Keep the words "from your last try": other code
+#: recognizes the notice by them.
 REST_STAYS_NOTICE = "Anything else from your last try stays, such as a user, a package or a reload."
 #: The configuration before an exercise's last try, and after it.
 Try = tuple[Element, Element]
@@ -110,8 +111,9 @@ def _begin_file_try(lab: Lab, name: str, files: list[str], if_changed: str = "")
     `if_changed` is printed. Only the nodes on which the try changed the files count, because the
     next cell may have copied them to the others.
     """
-    # Each script begins in NOTES, with the exercise in $try and the files in "$@". There, $try.tar
-    # has the files from before a try, and $try.before and $try.after list their state around it.
+    # Each script begins in NOTES_FOLDER, with the exercise in $try and the files in "$@". There,
+    # $try.tar has the files from before a try, and $try.before and $try.after list their state
+    # before and after it.
     preamble = (
         f"mkdir -p -m 700 {NOTES_FOLDER}; cd {NOTES_FOLDER}; try=%s; set --{' %s' * len(files)}\n"
     )
@@ -126,14 +128,16 @@ def _begin_file_try(lab: Lab, name: str, files: list[str], if_changed: str = "")
         return list(lab.each(run, _node_cells.list_running(lab)).values())
 
     try_changed_nothing = "cmp -s $try.before $try.after"
-    untouched = all(run_on_all(f"{try_changed_nothing} || ({list_state}) | cmp -s - $try.after"))
-    must_restore = untouched and not all(run_on_all(try_changed_nothing))
+    is_as_try_left_it = all(
+        run_on_all(f"{try_changed_nothing} || ({list_state}) | cmp -s - $try.after")
+    )
+    must_restore = is_as_try_left_it and not all(run_on_all(try_changed_nothing))
     if must_restore:
         run_on_all(
             f'! {try_changed_nothing} && tar -tf $try.tar && rm -rf "$@" && tar -xf $try.tar -C /'
         )
         print(f"halab has undone what your last try changed in {', '.join(files)}.")
-    elif if_changed and not untouched and any(run_on_all("test -e $try.after")):
+    elif if_changed and not is_as_try_left_it and any(run_on_all("test -e $try.after")):
         print(if_changed)
     archive = 'tar -cf $try.tar --ignore-failed-read "$@"'
     run_on_all(f"rm -f $try.after; {archive}; ({list_state}) > $try.before")
@@ -154,6 +158,8 @@ def _begin_cib_try(
 
     Yields whether that has changed anything. Afterwards, it records the block as the last try.
     """
+    # There are three configurations: `original` as we find it, `present` after the exercise's own
+    # `undo`, and `cleaned` without the last try, on which the cell then runs.
     first_node = lab.nodes[0]
     try:
         original = cib_edits.read(first_node)
@@ -212,10 +218,11 @@ def describe_undo(
     removed = [name for name in _list_undoable(original) if name not in _list_undoable(cleaned)]
     restored, unattributed = [], []
     own_ids = _collect_ids(exercise, tries)
+    # Each later exercise -> the names of its objects that had to go with this try.
     lost_names: dict[Exercise, list[str]] = {
         later_exercise: [] for later_exercise in all_exercises[all_exercises.index(exercise) + 1 :]
     }
-    # The repair of a planted fault is no work that a new object would lack.
+    # A diagnosis only repairs a fault that we have planted, so nobody needs to run it again.
     ids_by_exercise = {
         later_exercise: _collect_ids(later_exercise, tries)
         for later_exercise in lost_names
@@ -226,16 +233,16 @@ def describe_undo(
         if key in new:
             restored.append(_describe_restored(name, new[key]))
             continue
-        makers = [
+        later_exercises_with_it = [
             later_exercise
             for later_exercise in ids_by_exercise
             if key in ids_by_exercise[later_exercise]
         ]
-        for maker in makers:
+        for maker in later_exercises_with_it:
             lost_names[maker].append(name)
         if key in own_ids:
             removed.append(name)
-        elif not makers:
+        elif not later_exercises_with_it:
             unattributed.append(
                 f"{name} had to go, too. To bring it back, run the cell that made it."
             )
