@@ -294,7 +294,8 @@ def choose_offer(chapter: Outline, present: Bookmark, kept: list[KeptCluster]) -
 
     `kept` are the student's own clusters, the oldest first. We prefer, in this order:
 
-    - the present one, if it was built for the chapter, has begun it, or has it as next main chapter;
+    - the present one, if the chapter has begun on it, or it was built for the chapter, or the
+      student simply goes on to the next main chapter;
     - the newest kept one on which the chapter has begun;
     - the present one or a copy of it, if the chapter can begin on it;
     - the present one, if it has been through the chapter and still has its result;
