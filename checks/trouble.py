@@ -83,5 +83,5 @@ class Trouble:
 
     @property
     def mark_path(self) -> str:
-        """The file that marks this diagnosis as begun. It outlives the kernel, but no reset."""
+        """The file that marks this diagnosis as begun. A reset of the lab removes it."""
         return _MARK + exercises.make_key(self.name, _get_chapter_of_check())

@@ -99,7 +99,10 @@ def _plant_syntax_error(lab: Lab) -> None:
 
 
 def _repair_syntax(lab: Lab) -> bool:
-    """Remove our file where it breaks Apache, heal the cluster, and tell whether it did break."""
+    """Remove our file where it breaks Apache, and heal the cluster.
+
+    Return whether a node still had that fault.
+    """
     remove = "! apache2ctl configtest && rm %s"
     broken = any(lab.each(lambda node: node.run(remove, FILE).ok).values())
     faults.heal(lab)

@@ -97,9 +97,9 @@ class Drill:
 class Sample(NamedTuple):
     """The state of all machines at one time.
 
-    `at` is that time in seconds. `runs` has node name -> the process id of its machine, which
-    changes with each restart, and is None while it is off. `corosync` says whether the victim has
-    restarted, and started corosync.
+    `at` is that time in seconds. `runs` has node name -> libvirt's id of its machine (for a
+    container, a pid), which changes with each restart, and is None while it is off. `corosync` says
+    whether the victim has restarted, and started corosync.
     """
 
     at: float

@@ -29,7 +29,7 @@ class MachinesBefore:
     """The machines before a cell.
 
     Attributes:
-        runs: node name -> the process id of its machine, which changes with each restart.
+        runs: node name -> libvirt's id of its machine, which changes with each restart.
         clock: the nodes' time.
         back_after: for the quick restart, the seconds until corosync ran again.
     """

@@ -224,8 +224,9 @@ class Site:
     def _await_equal_sleeps(self, *booting: Node) -> bool:
         """Wait until only a sleep holds these nodes back, and tell whether we may end it.
 
-        We may not if corosync's turn comes first. The sleeps must also be equally long, so that
-        their end changes no node's head start.
+        That sleep is the student's delay of corosync at boot, and ending it saves time. We may not
+        if a node starts corosync before we have seen its sleep. The sleeps must also be equally
+        long, or ending them would change the order in which the nodes start.
         """
         # The seconds of the nodes' sleeps. None stands for a node that is not in such a sleep.
         lengths: set[int | None] = {None}

@@ -17,7 +17,8 @@ RULES = (
     "from pg_hba_file_rules"
 )
 WITH_PASSWORD = ("scram-sha-256", "md5", "password")
-#: Whether a field of a rule matches. A host name, a group or a pattern may match.
+#: Whether a field of a rule matches. We do not evaluate a host name, a group or a pattern, so such
+#: a field gives MAYBE. The order matters: a whole rule matches as well as its weakest field.
 NO, MAYBE, YES = range(3)
 
 
@@ -32,11 +33,13 @@ def find_invalid_line(rules: list[list]) -> str:
 def list_methods(rules: list[list], client: str, database: str, user: str) -> list[str]:
     """Return the methods that may admit a client.
 
-    `rules` are rows of `RULES`. `client` is an address, or empty for the local socket.
+    `rules` are rows of `RULES`. `client` is an address, or empty for the local socket. The server
+    takes the first rule that matches. So we collect each rule that may match, up to the first that
+    surely does.
     """
     methods = []
     for _, _, kind, databases, users, network, mask, method in rules:
-        if kind is None:
+        if kind is None:  # an invalid line
             continue
         match = min(
             _match_address(kind, network, mask, client),
@@ -59,7 +62,7 @@ def _match_address(kind: str, network: str, mask: str | None, client: str) -> in
         is_outside = int(address) & int(netmask) != int(prefix) & int(netmask)
         if address.version != prefix.version or is_outside:
             return NO
-    # A client tries both with and without encryption.
+    # Types such as `hostssl` give MAYBE, because a client tries both with and without encryption.
     return YES if kind == "host" and (mask or network == "all") else MAYBE
 
 
@@ -85,14 +88,16 @@ def find_refusal(server: Node, client: Node, options: logins.Options) -> str:
     On the server itself, it uses the local socket. Raises StudentError.
     """
     user, source = options["user"], "" if client is server else str(client.address)
-    possible = list_methods(query(server.address, RULES), source, options["dbname"], user)
-    if not possible:
+    methods = list_methods(query(server.address, RULES), source, options["dbname"], user)
+    if not methods:
         return f"no line admits the user {user}"
-    if any(method not in WITH_PASSWORD for method in possible):
+    if any(method not in WITH_PASSWORD for method in methods):
         return ""
     password = logins.find_password(client, options)
-    stored = dict(query(server.address, "select rolname, rolpassword from pg_authid")).get(user)
-    if any(logins.is_accepted(password, user, stored or "", method) for method in possible):
+    stored_hash = dict(query(server.address, "select rolname, rolpassword from pg_authid")).get(
+        user
+    )
+    if any(logins.is_accepted(password, user, stored_hash or "", method) for method in methods):
         return ""
     has = "one that does not fit" if password else "none"
     return f"it asks for the password of {user}, and {client.name} has {has}"

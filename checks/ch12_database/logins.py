@@ -62,6 +62,7 @@ def resolve_hosts(node: Node, options: Options) -> dict[str, str]:
 
 def redirect(options: Options, name: str, address: object) -> Options:
     """Return the options with which a standby would replicate from `name` at this address."""
+    # With `hostaddr`, `name` is only an address. Keep the student's `host` if it is a single name.
     if options.get("hostaddr") and "," not in options.get("host", ","):
         name = options["host"]
     # `host` still selects the line of a password file, while `hostaddr` says where to connect.

@@ -14,7 +14,8 @@ from halab.lab.node import Node
 from ..common.crash_test import wait_for
 from .database import cold_start, is_in_cluster, list_joining_at_boot, missing, until_whole
 
-#: A file on the nodes' disks, from our power failure until its end. It outlives the kernel.
+#: A file on the nodes' disks, from our power failure until its end. Unlike a variable, it
+#: survives a restart of the notebook's kernel.
 BLACKOUT = "/var/lib/halab-blackout"
 #: We shorten a dc-deadtime of more than so many ms.
 LONGEST_DEADTIME = 30_000
@@ -78,7 +79,7 @@ def end_blackout(lab: Lab) -> None:
     """Start the cluster if the student has not, so that the exercise costs no points."""
     if not any(node.answers for node in lab):  # an interrupted cell has left our mark out of reach
         lab.each(node_repair.bring_up)
-    if not _is_in_blackout(lab):  # `blackout` may have refused to harm this cluster
+    if not _is_in_blackout(lab):  # `prepare` may have refused to harm this cluster
         print("There is no power failure of ours to end.")
         return
     if _await_database(lab):

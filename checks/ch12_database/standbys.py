@@ -22,8 +22,9 @@ from .writer import query
 PREFIX = re.compile(r"^.*?(LOG|FATAL|failed): +(FATAL: +)?")
 #: The sources of a setting that a start reads again. Others, such as the command line, win.
 FILES = ("default", "configuration file")
-#: Takes names. The last column says whether the files decide the value after the next start. Each
-#: such value costs a run of `postgres -C`, so a default that no file names is left out.
+#: Selects the settings whose names replace `%s`. Each row has the name, the present value, and
+#: whether the files decide the value after the next start. Only then do we run `postgres -C` to
+#: get that value, because each run takes time.
 SETTINGS = """select name, setting, source = 'configuration file'
 or source = 'default' and name in (select lower(f.name) from pg_file_settings f)
 from pg_settings where name = any('{%s}')"""
@@ -77,8 +78,8 @@ def read_settings(node: Node, *names: str) -> tuple[Settings, Settings]:
 
 def find_follow_problem(node: Node, heirs: list[Node]) -> str:
     """Say why a node could not stream from one of the `heirs` as its primary; empty if it could."""
-    now, later = read_settings(node, "primary_conninfo", "primary_slot_name")
-    variants = [now] if now == later else [now, later]
+    now, next_start = read_settings(node, "primary_conninfo", "primary_slot_name")
+    variants = [now] if now == next_start else [now, next_start]
     for values in variants:
         for heir in heirs:
             options = _build_options_for(node, heir, values["primary_conninfo"])
@@ -146,11 +147,11 @@ def find_lockout(node: Node) -> str:
 
 def find_unfit_setting(node: Node, primary: Node) -> str:
     """Name the setting that would keep a server from one of the two roles; empty if none would."""
-    now, later = read_settings(node, "listen_addresses", *NEEDED, *LIMITS)
-    primary_now, primary_later = (
-        (now, later) if node is primary else read_settings(primary, *LIMITS)
+    now, restarted = read_settings(node, "listen_addresses", *NEEDED, *LIMITS)
+    primary_now, primary_restarted = (
+        (now, restarted) if node is primary else read_settings(primary, *LIMITS)
     )
-    cases = (("", now, primary_now), ("after its next start, ", later, primary_later))
+    cases = (("", now, primary_now), ("after its next start, ", restarted, primary_restarted))
     for when, values, of_primary in cases:
         if not _listens(node, values["listen_addresses"]):
             return f"{when}listen_addresses is '{values['listen_addresses']}'"
@@ -161,10 +162,10 @@ def find_unfit_setting(node: Node, primary: Node) -> str:
             differs = any(values[name] != of_primary[name] for name in LIMITS)
             return Problem(when + flaw, hint if differs else "", command=WHERE.format("max_"))
     for name, allowed in NEEDED.items():
-        if later[name] not in allowed:
+        if restarted[name] not in allowed:
             step = f"set it to `{allowed[0]}`" if allowed[0] else "remove that setting"
             return Problem(
-                f"after its next start, {name} is {later[name]}",
+                f"after its next start, {name} is {restarted[name]}",
                 f"{step}, so that the server can take either role",
                 command=WHERE.format(name),
             )

@@ -17,7 +17,7 @@ from halab.core.timeouts import seconds
 from halab.drills import probe
 from halab.drills.history import History, Sample
 
-#: Seconds between two rows; and without an answer, until a row counts as unknown.
+#: The seconds between two rows, and the seconds without an answer until a row counts as unknown.
 EVERY, PATIENCE = 0.02, 1
 #: What the driver raises. It lets some errors of its socket through.
 ERRORS = (DatabaseError, InterfaceError, OSError)
@@ -93,6 +93,7 @@ class Writer:
     def __exit__(self, *_: object) -> None:
         self._ended.set()
         self._thread.join()
+        # Hand our writes to whoever collects timelines (`drill_progress.offer_timelines`).
         for collected in probe.collectors:
             zero = self.writes[0].at if self.writes else 0
             collected.append((zero, self._build_history(zero)))

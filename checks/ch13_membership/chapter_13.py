@@ -82,13 +82,14 @@ def cut_link_0(node: Node) -> Iterator[bool]:
     """
     first = node.lab[1]
     eventually(lambda: count_links(node) > 1, within="membership", what="both links are connected")
-    before, machines = corosync.joined(first), _read_machine_runs(node.lab)
+    member_ids, pids_before = corosync.joined(first), _read_machine_runs(node.lab)
 
     def do_all_stay() -> bool:
         with suppress(HalabError):
             states = corosync.parse_members(corosync.cmap(first))
-            return all(states.get(number) == "joined" for number in before)
-        return _read_machine_runs(node.lab) == machines  # a silent node is fenced, or only busy
+            return all(states.get(number) == "joined" for number in member_ids)
+        # The first node did not answer. If no machine has restarted, it is only busy.
+        return _read_machine_runs(node.lab) == pids_before
 
     # One sample every 500 ms, for token + consensus and three seconds more.
     samples = sum(corosync.timeouts(corosync.cmap(node))) // 500 + 6
@@ -114,9 +115,9 @@ def split_members(lab: Lab) -> AbstractContextManager[None]:
 
 def until_one_is_fenced(lab: Lab) -> None:
     """Wait until a member's machine has restarted."""
-    before = _read_machine_runs(lab)
+    pids_before = _read_machine_runs(lab)
     eventually(
-        lambda: _read_machine_runs(lab) != before, within="fencing", what="a member is fenced"
+        lambda: _read_machine_runs(lab) != pids_before, within="fencing", what="a member is fenced"
     )
     lab.close()
 
@@ -157,13 +158,13 @@ def ask_without_a_link(lab: Lab) -> list[tuple[int, str]]:
     progress_events.report_step(
         f"asking your program, then cutting link 1 of {last.name} and asking again"
     )
-    answers = [run_program()]
+    results = [run_program()]
     # Link 0 carries the traffic, so no member is at risk.
     with drop_packets(last, f"ip saddr {member_boot.second_address(last)} meta l4proto udp"):
         if wait_for(lambda: "disconnected" in first.run(LINKS).stdout, "daemon"):
-            answers.append(run_program())
+            results.append(run_program())
     wait_for(is_well, "membership")
-    return answers if len(answers) == 2 else []
+    return results if len(results) == 2 else []
 
 
 @dataclass(frozen=True)
@@ -180,10 +181,10 @@ class Split:
 
 def lose_each_other(lab: Lab) -> Split:
     """Split the members, and join them again."""
-    machines = {node: lab.hypervisor.pid(node.name) for node in members(lab)}
+    old_pids = {node: lab.hypervisor.pid(node.name) for node in members(lab)}
 
     def list_fenced() -> list[str]:
-        return [node.name for node, pid in machines.items() if lab.hypervisor.pid(node.name) != pid]
+        return [node.name for node, pid in old_pids.items() if lab.hypervisor.pid(node.name) != pid]
 
     progress_events.report_step("cutting both links between the members")
     with Probe(lab, every=0.2, holders=True) as probe, split_members(lab):
@@ -193,24 +194,26 @@ def lose_each_other(lab: Lab) -> Split:
             f"fenced: {', '.join(list_fenced()) or 'no member'}; waiting for the page"
         )
         served = wait_for(lambda: ask(probe.url, 1) not in (None, *list_fenced()), "resource")
-    during = ""
+    problem = ""
     if len(list_fenced()) != 1:
-        during = f"fenced: {', '.join(list_fenced()) or 'no member'}"
+        problem = f"fenced: {', '.join(list_fenced()) or 'no member'}"
     elif probe.doubles:
-        during = "two nodes held the address"
+        problem = "two nodes held the address"
     elif not served:
-        during = "the other one did not serve"
-    # The fenced member proves its own boot. That leaves us time to look at the other one.
+        problem = "the other one did not serve"
+    # The fenced member really boots now. Meanwhile we work out what a boot would do to the other.
     progress_events.report_step("the links are whole again; waiting for both members")
     survivors = [node for node in members(lab) if node.name not in list_fenced()]
     next_boot = (
-        "" if during else _wait_until_solved(member_boot.find_next_boot_problem, "fact", *survivors)
+        ""
+        if problem
+        else _wait_until_solved(member_boot.find_next_boot_problem, "fact", *survivors)
     )
     if wait_for(lambda: not missing(lab) and min(map(count_links, members(lab))) > 1, "election"):
         wait_for(lambda: pacemaker.idle(lab[1]), "resource")
-        return Split(during, "", next_boot)
+        return Split(problem, "", next_boot)
     return Split(
-        during,
+        problem,
         _wait_until_solved(find_return_problem, "now", *members(lab)) or "a client gets no page",
     )
 

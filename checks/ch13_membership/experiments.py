@@ -80,8 +80,8 @@ def _read_machine_runs(lab: Lab) -> list[int | None]:
 
 def _has_one_survived(watch: Watch[list[int | None]]) -> bool:
     """Tell whether one member was fenced, and the other one serves."""
-    machines = zip(members(watch.lab), watch.prepared, _read_machine_runs(watch.lab), strict=True)
-    survivors = [node.name for node, before, now in machines if before == now]
+    pids = zip(members(watch.lab), watch.prepared, _read_machine_runs(watch.lab), strict=True)
+    survivors = [node.name for node, old_pid, pid in pids if old_pid == pid]
     if survivors != [watch.server]:
         return False
     watch.lab.close()
@@ -90,11 +90,13 @@ def _has_one_survived(watch: Watch[list[int | None]]) -> bool:
 
 def _report_split(watch: Watch) -> dict[str, Fact]:
     most = max(len(observation.holders) for observation in watch.history.observations)
-    winner = "Only the side with the device's vote has quorum, and the tie breaker chooses it."
-    fences = "The winner starts the site only after it has fenced the other member."
+    why_survivor = (
+        "Only the side with the device's vote has quorum, and the tie breaker chooses it."
+    )
+    why_holders = "The winner starts the site only after it has fenced the other member."
     return {
-        "survivor": Fact("Which node serves afterwards?", watch.server or "none", winner),
-        "holders": Fact("How many nodes hold the address at most?", most, fences),
+        "survivor": Fact("Which node serves afterwards?", watch.server or "none", why_survivor),
+        "holders": Fact("How many nodes hold the address at most?", most, why_holders),
     }
 
 

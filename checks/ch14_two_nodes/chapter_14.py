@@ -50,7 +50,10 @@ def booted(lab: Lab) -> None:
 
 
 def before_try(lab: Lab, exercise: str) -> None:
-    """Undo what halab's usual undo of a try cannot: a whole cluster, a cut link, or quorum."""
+    """Before another try of an exercise, undo what the last try has left.
+
+    halab's usual undo cannot destroy a cluster, mend a cut link, or take quorum away again.
+    """
     first = lab[1]
     if exercise == "pair":
         _destroy_last_try(lab)

@@ -38,10 +38,10 @@ def _await_lone_boot(watch: Watch) -> Iterator[None]:
 
 
 def _report_lone_boot(watch: Watch) -> Facts:
-    quorum = "`wait_for_all` withholds quorum until the node has seen the other node."
+    why = "`wait_for_all` withholds quorum until the node has seen the other node."
     serves = watch.lab.holder() is not None
     return {
-        "quorum": Fact("Does it get quorum?", watch.measured, quorum),
+        "quorum": Fact("Does it get quorum?", watch.measured, why),
         "page": Fact("Does it start the site?", serves, "Without quorum, a node starts nothing."),
     }
 
@@ -66,11 +66,11 @@ def _prepare_race(lab: Lab) -> None:
 def _follow_race(watch: Watch) -> Iterator[None]:
     """Follow the race that the cell starts, and keep the fenced nodes in `watch.measured`."""
     assert watch.probe
-    machines = fence_race.read_machine_runs(watch.lab)
+    pids_before = fence_race.read_machine_runs(watch.lab)
     server = watch.lab[watch.home]
     yield
-    fence_race.await_winner(server, machines, watch.probe)
-    watch.measured = fence_race.list_restarted(machines)
+    fence_race.await_winner(server, pids_before, watch.probe)
+    watch.measured = fence_race.list_restarted(pids_before)
 
 
 def _describe_survival(watch: Watch, why: str) -> Fact:

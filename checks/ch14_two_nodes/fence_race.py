@@ -78,9 +78,10 @@ def run_race(lab: Lab, handicap: bool = True) -> Race:
 
 
 def read_machine_runs(lab: Lab) -> dict[Node, int | None]:
-    """Return member -> the process id of its virtual machine, or None while it is off.
+    """Return member -> libvirt's id of its running machine, or None while it is off.
 
-    A machine that was fenced gets a new process, so a changed id reveals even a quick restart.
+    For a container, that id is a pid. Each start gives a machine a new id, so a changed one reveals
+    even a quick restart.
     """
     return {node: lab.hypervisor.pid(node.name) for node in pair.members(lab)}
 
@@ -88,7 +89,7 @@ def read_machine_runs(lab: Lab) -> dict[Node, int | None]:
 def list_restarted(machines: dict[Node, int | None]) -> list[Node]:
     """Return the members that have lost their power since an earlier moment.
 
-    `machines` has the process ids that `read_machine_runs` returned at that moment.
+    `machines` has the ids that `read_machine_runs` returned at that moment.
     """
     return [node for node, pid in machines.items() if node.lab.hypervisor.pid(node.name) != pid]
 
@@ -98,7 +99,7 @@ def await_winner(
 ) -> None:
     """Follow the race from the cut until the page is back, and mark each fencing on the probe.
 
-    `machines` has the process ids from before the cut (`read_machine_runs`). With `handicap`, the
+    `machines` has the machines' ids from before the cut (`read_machine_runs`). With `handicap`, the
     server's requests to the fence device are held back at first.
     """
     lab, cut_at, list_fenced = server.lab, time.monotonic(), partial(list_restarted, machines)

@@ -44,9 +44,11 @@ def _prepare_hang(lab: Lab) -> str:
 
 
 def _await_reset(lab: Lab, boot: str, crashed: float) -> tuple[bool, float | None]:
-    """Wait for the second node, which hung at the time `crashed` during the boot `boot`.
+    """Wait until the second node, which hangs, has been reset and is back.
 
-    Returns whether it came back by itself, and the seconds until the cluster counted it as off.
+    `boot` is its boot id from before the hang, and `crashed` the monotonic time of the hang. Return
+    whether it came back by itself, and the seconds until the cluster counted it as off (None if it
+    never did).
     """
     witness, victim = members(lab)
     victim.close()
@@ -76,10 +78,10 @@ def _follow_hang(watch: Watch[str]) -> Iterator[None]:
 
 def _report_hang(watch: Watch) -> Facts:
     returned, took = watch.measured
-    waits = "The survivor waits for token, consensus, any delay, and then for `msgwait`."
+    why = "The survivor waits for token, consensus, any delay, and then for `msgwait`."
     return {
         "returns": Fact("Does the node come back?", returned, "Only its watchdog can reset it."),
-        "seconds": Fact("When does it count as fenced?", took, waits),
+        "seconds": Fact("When does it count as fenced?", took, why),
     }
 
 
@@ -138,17 +140,17 @@ def _report_protocol_a(watch: Watch) -> Facts:
 
 def draw(*clients: Orders) -> Picture:
     """Draw one lane for each client, with its acknowledged orders up to the power cut."""
-    drawn = []
+    client_lanes = []
     for client in clients:
         events = []
         for number, sent_at in client.sent.items():
             events.append((sent_at, "lost" if number in client.lost else "stored"))
         _, last_fate = events[-1]
         events.append((client.cut, last_fate))  # so that the lane reaches the power cut
-        drawn.append(lanes.Lane(repr(client), lanes.shift_to_zero(client.cut, events)))
+        client_lanes.append(lanes.Lane(repr(client), lanes.shift_to_zero(client.cut, events)))
     sentence = f"Orders before a power cut. {'; '.join(map(repr, clients))}."
     return lanes.draw_lanes(
-        sentence, drawn, {"stored": lanes.GOOD_COLOUR, "lost": BAD}, "the power cut"
+        sentence, client_lanes, {"stored": lanes.GOOD_COLOUR, "lost": BAD}, "the power cut"
     )
 
 

@@ -41,7 +41,13 @@ def _parse_seconds(text: str) -> int:
 
 
 def find_timing_problem(timeouts: dict[str, int], delay_start: str, start_limit: float) -> str:
-    """Say why these times do not fit together; empty if they do. `start_limit` is in seconds."""
+    """Say why sbd's times do not fit together; empty if they do.
+
+    `timeouts` is from `parse_timeouts`, `delay_start` is the value of `SBD_DELAY_START`, and
+    `start_limit` has the seconds that systemd allows for sbd's start. `msgwait` must be at least
+    twice the watchdog's timeout. The delay after a boot must be at least `msgwait`, and below that
+    limit.
+    """
     if "watchdog" not in timeouts or "msgwait" not in timeouts:
         return "the shared disk has no header of sbd"
     watchdog, msgwait = timeouts["watchdog"], timeouts["msgwait"]
@@ -81,14 +87,14 @@ def find_watchdog_problem(identity: str, early: str) -> str:
             command=f"{SETTINGS}; grep . /sys/class/watchdog/*/identity",
         )
     driver = identity.split()[0]  # such as "i6300ESB timer" or "iTCO_wdt"
-    before, is_named, _ = re.sub(r"[#;].*", "", early.lower()).partition(driver.lower())
+    loaded_earlier, is_named, _ = re.sub(r"[#;].*", "", early.lower()).partition(driver.lower())
     if not is_named:
         return Problem(
             f"no file in /etc/modules-load.d names the watchdog's driver, {driver.lower()}",
             "add that line, because sbd needs it early",
             command="grep -r . /etc/modules-load.d",
         )
-    if "softdog" in before:
+    if "softdog" in loaded_earlier:
         return "the next boot loads softdog first, which then becomes /dev/watchdog"
     return ""
 

@@ -28,7 +28,7 @@ from ..common.drill_steps import Verdicts, drop_packets
 from . import drbd
 
 DISK, FILES, ADDRESS, SERVICE = "Disk", "Files", "ClusterIP", "Orders"
-#: The service appends each order to the file that the request names. Only the first one is synced.
+#: The two files that a request can name for its order. The service syncs only `SAFE` to the disk.
 SAFE, FAST = "orders", "fast"
 #: Seconds between two polls. Each takes processor time from an emulated machine.
 EVERY = 1
@@ -264,21 +264,30 @@ def bring_back(node: Node) -> str:
 
 
 def lose_the_primary(lab: Lab) -> Verdicts:
-    """Cut the primary's power while a client places orders, and bring that node back."""
+    """Cut the primary's power while a client places orders, and bring that node back.
+
+    Return what went wrong in the failover, and what went wrong when the node came back.
+    """
     server = wait_for_server(lab)
     try:
         (client,) = cut_power(server, [SAFE], 3)
-        during = repr(client) if client.lost else ""
-        if not during and not place_order(lab, SAFE, "after the failover", seconds("http")):
-            during = "after the failover, the service acknowledges no order"
+        failover_problem = repr(client) if client.lost else ""
+        if not failover_problem and not place_order(
+            lab, SAFE, "after the failover", seconds("http")
+        ):
+            failover_problem = "after the failover, the service acknowledges no order"
     except StudentError as error:
-        during = error.one_line
+        failover_problem = error.one_line
     finally:
-        after = bring_back(server) if server.state != "running" else ""
-    # The drill on replication has tried the handlers in the other direction.
-    if not (during or after or wait_for(lambda: could_take_over(server), "daemon", every=EVERY)):
-        after = f"{server.name} has an equal copy again, but would not be promoted"
-    return Verdicts(during, after)
+        rejoin_problem = bring_back(server) if server.state != "running" else ""
+    # `cut_replication` shows that the other node may be promoted again. Ask that of this one, too.
+    if not (
+        failover_problem
+        or rejoin_problem
+        or wait_for(lambda: could_take_over(server), "daemon", every=EVERY)
+    ):
+        rejoin_problem = f"{server.name} has an equal copy again, but would not be promoted"
+    return Verdicts(failover_problem, rejoin_problem)
 
 
 # -- only replication fails ------------------------------------------------------------------------
@@ -307,17 +316,17 @@ def drop_replication(lab: Lab) -> Iterator[None]:
 
 def cut_replication(lab: Lab) -> Verdicts:
     """Place an order that only the primary can store, and see whether the old copy could win."""
-    spare, during = pair.get_peer(wait_for_server(lab)), ""
+    spare, cut_problem = pair.get_peer(wait_for_server(lab)), ""
     progress_events.report_step("cutting replication, and placing an order")
     with drop_replication(lab):
         if not place_order(lab, SAFE, "without a copy", max(STEP, seconds(STEP) / 2)):
-            during = "without its peer, the primary acknowledges no order"
+            cut_problem = "without its peer, the primary acknowledges no order"
         elif could_take_over(spare):
-            during = f"an order was acknowledged, and {spare.name} could take over without it"
+            cut_problem = f"an order was acknowledged, and {spare.name} could take over without it"
     progress_events.report_step("replication is back; waiting for the copy")
     whole = partial(is_whole, lab)
     if not (wait_for(whole, "resource", every=EVERY) or _retry_after_resync(lab, whole)):
-        return Verdicts(during, f"when the link was back, {spare.name} got no equal copy")
+        return Verdicts(cut_problem, f"when the link was back, {spare.name} got no equal copy")
     if not wait_for(lambda: could_take_over(spare), "daemon", every=EVERY):
-        return Verdicts(during, f"{spare.name} has an equal copy, but would not be promoted")
-    return Verdicts(during)
+        return Verdicts(cut_problem, f"{spare.name} has an equal copy, but would not be promoted")
+    return Verdicts(cut_problem)

@@ -26,22 +26,28 @@ Wait = tuple[int, int]
 
 
 def find_lead_problem(first: Wait, second: Wait, priority: int) -> str:
-    """Say why two nodes that wait so long could both write their pills; empty if they could not.
+    """Say why both nodes could fence each other at once; empty if one has a safe head start.
 
-    `priority` is a delay that one of them adds. It moves with the resources, so we try both.
+    With sbd, a node fences by writing a message, the poison pill, to the shared disk. `first` and
+    `second` are the (shortest, longest) seconds that each node waits before that. The head start is
+    the gap between the longest wait of one node and the shortest of the other: (0, 0) against (30,
+    40) gives 30 s. It must exceed `LEAD`.
+
+    `priority` is a further delay for the node with the lower priority. That may be either node, so
+    we try both.
     """
     first_least, first_most = first
     second_least, second_most = second
     for shift in (priority, -priority):
-        lead = max(first_least + shift - second_most, second_least - shift - first_most)
-        if lead > LEAD:
+        head_start = max(first_least + shift - second_most, second_least - shift - first_most)
+        if head_start > LEAD:
             continue
         if first_least < first_most or second_least < second_most:
             return "the delay is random, so both nodes may write their pills at the same time"
         if priority and first != second:
             return "the fixed delay and the priority delay can cancel each other, so keep only one"
-        if lead:
-            return f"the head start is only {lead} s"
+        if head_start:
+            return f"the head start is only {head_start} s"
         return Problem(
             "both nodes could write their pills at the same time",
             "one node must wait before it fences, as in chapter 14",
@@ -97,20 +103,25 @@ def simulate_first_start(node: Node, cib: Element) -> Element:
 
 
 def find_handler_problem(node: Node) -> str:
-    """Say why the timeout of this node's fence handler is too short or too long, if it is."""
+    """Say why the timeout of this node's fence handler is too short or too long, if it is.
+
+    DRBD's handler must wait longer than a fencing of this node can take: token, consensus, the
+    delays and sbd's `msgwait`. It must also end `MARGIN` seconds before a promotion times out. All
+    these times are in seconds.
+    """
     # Only the dump of all resources has the section `common`, which comes first.
     timeout = parse_handler_timeout(node.run("drbdadm dump all").stdout)
     if timeout is None:  # the drill shows what happens then
         return ""
     cib, cmap = pacemaker.cib(node), corosync.cmap(node)
-    needed = sum(int(cmap[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1e3
+    fencing = sum(int(cmap[f"runtime.config.totem.{key}"]) for key in ("token", "consensus")) / 1e3
     priority_delay = pair.read_priority_delay(node, cib)
     _, longest_device_delay = pair.compute_device_delays(pair.get_peer(node), cib)
-    needed += priority_delay + longest_device_delay
-    needed += sbd.parse_timeouts(node.run("sbd -d %s dump", sbd.SHARED).stdout).get("msgwait", 0)
-    if timeout <= needed:
+    fencing += priority_delay + longest_device_delay
+    fencing += sbd.parse_timeouts(node.run("sbd -d %s dump", sbd.SHARED).stdout).get("msgwait", 0)
+    if timeout <= fencing:
         return Problem(
-            f"its handler gives up after {timeout} s, but fencing this node takes {needed:g} s",
+            f"its handler gives up after {timeout} s, but fencing this node takes {fencing:g} s",
             "raise the handler's `--timeout` on both nodes; a fencing takes token and consensus, "
             "your delay, and `msgwait`",
         )
@@ -118,13 +129,13 @@ def find_handler_problem(node: Node) -> str:
     if promote is None:
         return ""
     for attributes in promote.iterfind("attributes"):
-        limit = int(attributes.get("CRM_meta_timeout", "0")) // 1000
-        if needed + MARGIN >= limit:
-            return f"a fencing takes {needed:g} s; shorten your delay, or give promote more time"
-        if timeout + MARGIN > limit:
+        promote_limit = int(attributes.get("CRM_meta_timeout", "0")) // 1000
+        if fencing + MARGIN >= promote_limit:
+            return f"a fencing takes {fencing:g} s; shorten your delay, or give promote more time"
+        if timeout + MARGIN > promote_limit:
             return Problem(
-                f"its handler waits for {timeout} s, but a promotion may take only {limit} s",
+                f"its handler waits for {timeout} s, but a promotion may take only {promote_limit} s",
                 f"set the handler's `--timeout` at least {MARGIN} s below that of `promote`",
-                f"it must still outlast a fencing, which takes {needed:g} s",
+                f"it must still outlast a fencing, which takes {fencing:g} s",
             )
     return ""

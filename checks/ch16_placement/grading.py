@@ -44,7 +44,11 @@ def require_solved(lab: Lab, name: str) -> None:
 
 
 def judge(shell: Shell, name: str, answer: Element) -> None:
-    """Raise StudentError unless this CIB solves the puzzle. Its status section does not count."""
+    """Raise StudentError unless this CIB solves the puzzle. Its status section does not count.
+
+    We play the puzzle twice, the second time with two nodes' names swapped. So an answer fails if
+    it is right only because the scheduler breaks a tie by the names.
+    """
     puzzle, cib = PUZZLES[name], deepcopy(answer)
     given = puzzle.cib()
     for path in ("configuration/resources//primitive", "configuration/nodes/node"):

@@ -138,10 +138,12 @@ def _judge_places(step: Step, outcome: Outcome, resources: list[str]) -> list[De
         demands.append(Demand(holds, should, happens, is_about_place=True))
 
     def each_runs_once(names: tuple[str, ...], node_count: int) -> bool:
+        """Tell whether there is one instance for each name, on this many different nodes."""
         nodes = [node for name in names for node in places[name]]
         return len(nodes) == len(names) and len(set(nodes)) == node_count
 
     for name, allowed in step.on.items():
+        # Compare as text: a clone on two nodes gives "ash and elm", and a stopped resource "".
         holds = " and ".join(places[name]) in allowed.split(" or ")
         add(holds, _describe_place(name, allowed), name)
     for name in resources:

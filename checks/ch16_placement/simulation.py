@@ -177,11 +177,11 @@ def simulate(shell: Shell, cib: Element, options: str = "", change: str = "") ->
     Both are shell text. Raises Refused, LabError.
     """
     result = _run(shell, cib, options, change)
-    status, graph, after = (text.strip() for text in result.stdout.split(BORDER))
+    status, graph, new_cib = (text.strip() for text in result.stdout.split(BORDER))
     outcome = Outcome(
         pacemaker.parse_result(status),
         pacemaker.parse(graph, "transition_graph"),
-        pacemaker.parse(after, "cib"),
+        pacemaker.parse(new_cib, "cib"),
     )
     _record_unfencing(outcome)
     _record_agents(outcome)

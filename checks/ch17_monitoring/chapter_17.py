@@ -65,7 +65,7 @@ def missing(lab: Lab) -> dict[str, object]:
 
 def _prepare_power_cut(lab: Lab) -> None:
     serve_on(lab, 1)
-    monitoring.read_clock(lab[1])  # says so if the monitoring does not run
+    monitoring.read_clock(lab[1])  # raises StudentError if the monitoring does not run
     lab.each(lambda node: [monitoring.deploy(node, file) for file in ("site-down", "node-lost")])
 
 
@@ -94,7 +94,7 @@ def _record_timeline(watch: Watch) -> Iterator[None]:
     watcher = watch.lab[1]
     since, begun = monitoring.read_clock(watcher), time.monotonic()
     yield
-    started = time.monotonic()
+    powered_on = time.monotonic()
     wait_for_all_nodes(watch.lab)
     back = time.monotonic()
     wait_for(lambda: not monitoring.query(watcher, "ALERTS"), DEADLINE, patience=seconds(DEADLINE))
@@ -102,7 +102,7 @@ def _record_timeline(watch: Watch) -> Iterator[None]:
     states = _read_alert_states(watcher, since, steps)
     times = [begun + STEP * step for step in range(steps + 1)]
     alerts = {name: list(zip(times, states[name], strict=True)) for name in states}
-    watch.measured = Timeline(watch.began, started, back, times[-1], alerts)
+    watch.measured = Timeline(watch.began, powered_on, back, times[-1], alerts)
 
 
 def _read_alert_states(watcher: Node, since: float, steps: int) -> dict[str, list[str]]:
@@ -126,19 +126,19 @@ def _read_alert_states(watcher: Node, since: float, steps: int) -> dict[str, lis
 def draw(timeline: Timeline) -> Picture:
     """Draw the third node and each alert that was active, with two seconds before and after."""
     cut, started, back, end = timeline.cut, timeline.powered_on, timeline.back, timeline.end
-    node = [(cut - 2, WELL), (cut, "no power"), (started, "boots"), (back, WELL), (end + 2, WELL)]
-    drawn, sentences = [lanes.Lane("the node", lanes.shift_to_zero(cut, node))], []
+    power = [(cut - 2, WELL), (cut, "no power"), (started, "boots"), (back, WELL), (end + 2, WELL)]
+    all_lanes, sentences = [lanes.Lane("the node", lanes.shift_to_zero(cut, power))], []
     for name, states in sorted(timeline.alerts.items()):
         events = [(cut - 2, WELL), *((max(at, cut), state) for at, state in states)]
         events += [(end, WELL), (end + 2, WELL)]
-        drawn.append(lanes.Lane(f"the alert {name}", lanes.shift_to_zero(cut, events)))
-        for begin, until, state in lanes.merge_events(drawn[-1].events):
+        all_lanes.append(lanes.Lane(f"the alert {name}", lanes.shift_to_zero(cut, events)))
+        for begin, until, state in lanes.merge_events(all_lanes[-1].events):
             if state != WELL:
                 sentences.append(f"{name} is {state} from {begin:.0f} s to {until:.0f} s.")
     repair = (
         f"The power is back after {started - cut:.0f} s, and the node after {back - cut:.0f} s."
     )
-    return lanes.draw_lanes(" ".join([repair, *sentences]), drawn, COLOURS, "the power cut")
+    return lanes.draw_lanes(" ".join([repair, *sentences]), all_lanes, COLOURS, "the power cut")
 
 
 EXPERIMENTS = {

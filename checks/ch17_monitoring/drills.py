@@ -20,7 +20,8 @@ from .rule_test import BRIEF
 from .trial import Miss, Sample, Trial
 
 type Drill = Callable[[Trial, Node], None]
-#: A set of our own, which outranks the student's and leaves no trace (Pacemaker Explained, rules).
+#: Stops a resource with a set of meta attributes that outranks the student's. `RELEASE` deletes
+#: that set, so the student's own attributes never change (Pacemaker Explained, rules).
 STOPPED = """<primitive id="{0}"><meta_attributes id="halab-paging-{0}" score="INFINITY">
 <nvpair id="halab-paging-{0}-role" name="target-role" value="Stopped"/>
 </meta_attributes></primitive>"""
@@ -142,6 +143,7 @@ def work_as_planned(trial: Trial, node: Node) -> None:
     """Make a short move, and a standby with a silence. Neither may page."""
     with faults.moved(node):
         state = trial.await_sample()
+    # The site is briefly gone during a move, which our sample has missed. So set its probes to 0.
     gap = {name: "0" for name in state.series if name.startswith("probe_success")}
     trial.require_no_page_if_brief(MOVE, Sample(state.at, state.series | gap))
     with faults.standby(node):

@@ -78,10 +78,15 @@ class RuleTest:
 def run(node: Node, rules: list[Rule], healthy: State, faulty: State) -> RuleTest:
     """Run a rule test in which the series change from `healthy` to `faulty`, and back.
 
+    promtool only compares results, and prints one if it is unexpected. So each of our queries
+    expects nothing, and we read its alerts from the complaint. A comment in the query carries the
+    question's name into that output.
+
     Raises StudentError if a rule cannot be evaluated on these series.
     """
     tests = []
-    # An evaluation may come with a scrape, or between two. A brief fault must bear both.
+    # One test has a lasting fault, and two a brief one. `phase` shifts the scrapes by a second,
+    # because a brief fault must not page, whether a rule runs with a scrape or between two.
     for length, phase in ((REPAIR - FAULT, 0), (BRIEF, 0), (BRIEF, 1)):
         queries = []
         for name, question in QUESTIONS.items():

@@ -28,7 +28,8 @@ SCRAPED = '{job!="", __name__=~"up|scrape_.*|probe_.*|ha_cluster_.*"}'
 SCRAPES = ("up", "ha_cluster_scrape_success")
 #: The exporters that have been slow. A probe of a blocked site is slow, too.
 SLOW = "max_over_time(scrape_duration_seconds[1m]) > 1 unless probe_success"
-#: Ends each answer that the exporter's tools have kept. `flock` waits for a tool that still runs.
+#: Deletes the cached output of the exporter's tools, so that the next scrape is fresh. `flock`
+#: waits for a tool that still runs.
 FORGET = "for t in /usr/local/lib/exporter/*; do flock $t rm -f /run/exporter-${t##*/}; done"
 #: The parts of PromQL whose words are no metrics: lists of labels such as `by (node)`, and ranges.
 GROUPING = re.compile(r"\b(by|without|on|ignoring|group_left|group_right) *\([\w, ]*\)|\[[\w:]*\]")
@@ -91,7 +92,7 @@ class Trial:
             return any(host in (node.name, str(node.address)) for node in nodes)
 
         def is_complete() -> bool:
-            if query(watcher, f"timestamp(up) < {since}"):
+            if query(watcher, f"timestamp(up) < {since}"):  # a target has no new scrape yet
                 return False
             at = monitoring.read_clock(watcher)
             series = query(watcher, SCRAPED, time=at)
@@ -151,16 +152,16 @@ class Trial:
     def require_silence(self, situation: str, state: Sample, hint: str, **silence: str) -> None:
         """Require that only alerts with the labels of the silence fire, however long this lasts."""
         result = self._test_rules(state)
-        loud = []
+        unsilenced = []
         for alert in result.fired + result.lasting:
             is_silenced = bool(silence) and silence.items() <= alert.items()
             if not is_silenced:
-                loud.append(alert)
-        if loud:
+                unsilenced.append(alert)
+        if unsilenced:
             raise Miss(
-                f"Your alert {_get_first_name(loud)} pages, although {situation}.",
+                f"Your alert {_get_first_name(unsilenced)} pages, although {situation}.",
                 hint,
-                _format_alerts(loud),
+                _format_alerts(unsilenced),
             )
 
     def require_no_page_if_brief(self, situation: str, state: Sample) -> None:
@@ -194,7 +195,8 @@ class Trial:
             ]
             if any(page.fires and page.at >= self.healthy.at for page in pages):
                 return True
-            # Alertmanager sends nothing again that still fires since an earlier fault.
+            # If the alert has fired without a break since an earlier fault, Alertmanager sends no
+            # new page. Then the old page counts.
             if (
                 pages
                 and pages[-1].fires

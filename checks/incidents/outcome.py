@@ -2,6 +2,10 @@
 
 `halabctl.run.incident_service` calls this module on the machine's side of the lab host. The
 manifests of the chapters say what must hold (`halab.core.manifests.AfterIncident`).
+
+Throughout, `after` is the name of the chapter on whose finished cluster the incident happens. A
+sacrifice is a safeguard, such as fencing, that the student has given up to get the page back. The
+quiet checks are those checks of the chapters that change nothing.
 """
 
 import hashlib
@@ -178,7 +182,7 @@ def judge(lab: Lab, after: str, *, untouched: bool = False) -> Verdict:
     `untouched` says that the setup is still as the fault left it, so that we look for a quick no.
     Raises LabError if there is no verdict, because the cluster could not be observed.
     """
-    settled.watched = lab
+    settled.watched = lab  # lets a wait give up once this cluster has come to rest
     if not _uses_crash_test(after):
         return _judge_by_checks(lab, after)
     progress_events.report_step("looking at the service, and at what protects it")
@@ -325,9 +329,8 @@ def _wait_for_health(lab: Lab, *, untouched: bool = False) -> str:
     if wait_for(lambda: not _find_problem(lab), within, patience=patience):
         return ""
     problem = _find_problem(lab)
-    if (
-        problem and machine_load.is_overloaded() and settled.read_views(lab) is None
-    ):  # the cluster is still at work
+    # `read_views` returns None while the cluster is still at work.
+    if problem and machine_load.is_overloaded() and settled.read_views(lab) is None:
         _rule_out_load(lab, problem)
     return problem
 
@@ -406,7 +409,8 @@ def _find_confirmed_failures(after: str) -> str:
     check that did not pass runs again, with the full waits. Raises LabError if they cannot tell.
     """
     checks = {check.id: check for check in _run_quiet_checks(after)}
-    for verdicts in (["failed"], ["skipped", "error"]):  # most skipped ones need a failed one
+    # Repeat the failed checks first: most skipped ones were skipped only because of those.
+    for verdicts in (["failed"], ["skipped", "error"]):
         if again := [check.id for check in _select_by_verdict(checks.values(), *verdicts)]:
             progress_events.report_step("looking a second time, with more patience")
             with full_waits():
@@ -425,10 +429,8 @@ def _run_quiet_checks(after: str) -> list[Check]:
             whole_chapters.append(manifest.name)
         else:
             single_checks += [f"{manifest.name}/{name}" for name in manifest.incident.checks]
-    with (
-        _count_checks(),
-        ThreadPoolExecutor(1) as executor,
-    ):  # they only read, and often wait for a node
+    # The two groups run side by side, because they only read, and often wait for a node.
+    with _count_checks(), ThreadPoolExecutor(1) as executor:
         single_results = executor.submit(_run_only, single_checks)
         return _run_checks(whole_chapters) + single_results.result()
 
