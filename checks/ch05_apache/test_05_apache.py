@@ -206,22 +206,22 @@ def _describe_placement(what_if: WhatIf, placement: Placement) -> str:
 def test_colocation(lab: Lab, cib: Element) -> None:
     """Apache must run where the address is, according to pacemaker's scheduler"""
     status = pacemaker.status(lab.nodes[0])
-    now = status.places
+    places = status.places
     if not status.quorum:
         raise Unobserved("the cluster may start resources", "no quorum")
-    if "ClusterIP" not in now:
+    if "ClusterIP" not in places:
         raise Unobserved("the address of chapter 04", "no resource ClusterIP")
 
     def simulate(what_if: WhatIf, cib: Element) -> Placement:
         changed = what_if.change(scheduler.copy_without_locations(cib))
-        after = scheduler.simulate(lab.nodes[0], changed).after(now)
-        address, apache = after.get("ClusterIP"), after.get("WebSite")
+        final = scheduler.simulate(lab.nodes[0], changed).after(places)
+        address, apache = final.get("ClusterIP"), final.get("WebSite")
         wanted_address, _ = what_if.want
         if address and wanted_address == ANYWHERE:
             address = ANYWHERE
         return address, apache
 
-    what_ifs = _list_what_ifs([node.name for node in lab], now.get("ClusterIP"))
+    what_ifs = _list_what_ifs([node.name for node in lab], places.get("ClusterIP"))
     with ThreadPoolExecutor() as pool:
         placements = list(pool.map(lambda what_if: simulate(what_if, cib), what_ifs))
     wrong = []
@@ -387,7 +387,11 @@ def test_no_leftovers(lab: Lab, cib: Element) -> None:
 
 
 def _can_outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bool:
-    """Tell whether these location constraints would take Apache away from some node."""
+    """Tell whether these location constraints would take Apache away from some node.
+
+    In a copy of the CIB, we put Apache on each node in turn, add only these constraints, and see
+    whether the scheduler stops it there.
+    """
     node = lab.nodes[0]
     free = scheduler.copy_with_all_managed(scheduler.copy_without_locations(cib))
     for option, value in trial_resources.HARMLESS_OPTIONS.items():
@@ -415,10 +419,11 @@ def _can_outweigh_stickiness(lab: Lab, cib: Element, locations: list[str]) -> bo
 )
 def test_tidy(lab: Lab) -> None:
     """ClusterIP and WebSite run, and the cluster has no other resources except fence devices"""
-    later = {name for manifest in manifests.read_all().values() for name in manifest.resources}
-    later -= {"ClusterIP", "WebSite"}  # what remains belongs to other chapters
+    of_others = {name for manifest in manifests.read_all().values() for name in manifest.resources}
+    of_others -= {"ClusterIP", "WebSite"}  # what remains belongs to other chapters
     want = {"ClusterIP": "runs", "WebSite": "runs"}
-    #: Node -> where WebSite is, if that node last saw nothing wrong but an unfinished start.
+    # Node -> where it last saw WebSite. A node is in here only if it saw nothing wrong, except
+    # perhaps a start that has not ended.
     places: dict[str, str] = {}
 
     def read_states(node: Node) -> dict[str, str]:
@@ -431,7 +436,7 @@ def test_tidy(lab: Lab) -> None:
         ordered = sorted(status.resources, key=lambda name: (name not in want, name))
         states = {}
         for name in ordered:
-            if name in status.devices or name in later:
+            if name in status.devices or name in of_others:
                 continue
             # Our two resources also need a role, because one that fails or stops has a place, too.
             is_running = status.resources[name] and (name in roles or name not in want)

@@ -84,8 +84,9 @@ def _get_slowness(lab: Lab) -> float:
 def _compute_gap_limit(lab: Lab, cut: Injected) -> float:
     """Return the longest gap that is allowed for this power cut, in seconds.
 
-    `CEILING` applies only on a machine of ordinary speed, because on a slow one the starts alone
-    may take that long.
+    That is token + consensus, the measured start of the resources, and `SLACK`, but at most
+    `CEILING`. A slow lab is excused from `CEILING` if its token is within the limit, because there
+    the starts alone may take that long. The allowance for a busy machine comes on top.
     """
     slowness = _get_slowness(lab)
     limit = cut.detection + cut.start + SLACK * slowness
@@ -96,7 +97,11 @@ def _compute_gap_limit(lab: Lab, cut: Injected) -> float:
 
 
 def _allow_for_load(work: float) -> float:
-    """Return the extra seconds that a busy machine gets for `work` seconds: at most as many."""
+    """Return the extra seconds that a busy machine gets for a step of `work` seconds.
+
+    Up to one task for each processor, it gets none. At a load of 1.5 it gets half of `work`, and
+    from 2 on all of it.
+    """
     overload = max(read_load_per_processor() - 1, 0)
     return work * min(overload, 1)
 
@@ -316,7 +321,8 @@ def test_power_cut(lab: Lab, cuts: list[Cut]) -> None:
     """After a power cut on the serving node, the page is back in time"""
     measured = [cut.measured for cut in cuts]
     measured.sort(key=lambda result: result.gap - _compute_gap_limit(lab, result))
-    # Every node is cut once. A single late page may be due to a busy machine or to a single node.
+    # The cuts are now sorted by how far they exceed their limit. We judge the middle one, because
+    # a single late page may be due to a busy machine or to a single node.
     median = measured[(len(measured) - 1) // 2]
     slowness = _get_slowness(lab)
     slack = f"{SLACK * slowness:g} s"
@@ -501,6 +507,7 @@ def test_expected_gap(lab: Lab) -> None:
         command="ledger, in the chapter",
         says=lambda: "This lab has no prediction of the gap that a power cut has tested.",
     )
+    # A margin is the seconds by which the prediction exceeds token + consensus.
     margins = [prediction.margin or 0 for prediction in tested]
     # A slow lab has a longer token, and a consensus of 1.2 times that. The number that a student
     # has written does not grow with them, so it may fall short by that much.

@@ -236,13 +236,15 @@ def _check_key_strength(node: Node) -> bool | str:
 )
 def test_device(lab: Lab) -> None:
     """Every node knows a device that can fence each other node"""
-    reachable: set[str] = set()
+    fenceable_by_any: set[str] = set()
 
     def list_unfenceable(node: Node) -> list[str]:
         others = {other.name for other in lab} - {node.name}
         fenceable = {name for name in others if stonith.list_devices_for(node, name)}
-        reachable.update(fenceable)
-        if len(reachable) == len(lab.nodes):  # the fencer passes a request on to a node that can
+        fenceable_by_any.update(fenceable)
+        if len(fenceable_by_any) == len(
+            lab.nodes
+        ):  # the fencer passes a request on to a node that can
             needs_met()
         return sorted(others - fenceable)
 
@@ -441,14 +443,14 @@ def test_enabled(lab: Lab) -> None:
         command="crm_simulate --live-check --run --quorum true --node-fail NAME",
         says=lambda node, _: _findings.explain_fencing_off(node),
     )
-    hasty = _find_short_timeout(lab.nodes[0])
+    too_short = _find_short_timeout(lab.nodes[0])
     require(
-        not hasty,
+        not too_short,
         expected=f"a fencing may take more than {TOO_SHORT_TIMEOUT / 1000:g} s",
-        observed=hasty,
+        observed=too_short,
         command="crm configure show type:property type:primitive",
         says=lambda: Finding(
-            f"With `{hasty}`, the cluster may give up before the device has answered.",
+            f"With `{too_short}`, the cluster may give up before the device has answered.",
             "raise this timeout, or delete it",
         ),
     )
@@ -800,7 +802,11 @@ def test_returns(lab: Lab, drills: tuple[Drill, ...]) -> None:
 
 
 def _waits_too_long(node: Node, late: float | None) -> bool:
-    """Tell whether corosync waited longer than the task allows. A slow boot does not count."""
+    """Tell whether corosync waited longer at boot than the task allows.
+
+    `late` has the seconds from the machine's start until corosync ran. If that is too long, we
+    count again from when the system and its network were up, so that a slow boot does not count.
+    """
     longest = LONGEST_DELAY + seconds("daemon")  # the units around the delay take time, too
     if (late or 0) <= longest:
         return False

@@ -378,6 +378,8 @@ def test_apache_dies(lab: Lab, spec: Specification, killed: Outage, cib: Element
     monitors = what_ifs.list_effective_monitors(spec.web_resource)
     # At the worst moment, Apache dies right after a monitor, or right after its start.
     wait = min((max(monitor.interval, monitor.delay) / 1000 for monitor in monitors), default=0)
+    # The seconds of the restart itself: the measured gap without the wait for the monitor, and
+    # corrected for the machine's load.
     work = killed.work(wait if killed.unnoticed is None else killed.unnoticed)
     wrong = ""
     if not monitors:
@@ -427,17 +429,20 @@ def test_power_cut(lab: Lab, spec: Specification, cut: Outage) -> None:
     def detection(cmap: dict[str, str]) -> float:
         return sum(corosync.timeouts(cmap)) / 1000
 
-    now = detection(corosync.cmap(first))
+    # The drill has cut one node. To get the worst case, in seconds, take from its gap only the time
+    # for the takeover, and add the longest detection and the longest fencing delay of any node.
+    detection_now = detection(corosync.cmap(first))
     delays = {node.name: compute_fence_delay(first, cib, devices, node.name) for node in lab}
-    work = cut.work(now + delays[cut.victim])
+    takeover = cut.work(detection_now + delays[cut.victim])
     # If the files differ, the first node that misses the token begins a new membership.
-    restarted = min(lab.each(lambda node: detection(_read_next_cmap(node))).values())
+    detection_after_restart = min(lab.each(lambda node: detection(_read_next_cmap(node))).values())
+    # The node whose fencing waits longest; among equal ones, the drill's victim.
     slowest = max(delays, key=lambda name: (delays[name], name == cut.victim))
-    worst = max(now, restarted) + delays[slowest] + work
+    worst = max(detection_now, detection_after_restart) + delays[slowest] + takeover
     observed = f"{worst:.1f} s"
     if delays[slowest]:
         observed += f" when {slowest} fails, whose fencing waits up to {delays[slowest]} s"
-    if restarted > now:
+    if detection_after_restart > detection_now:
         observed += " after corosync's next start"
     require(
         _is_in_time(worst, spec),

@@ -92,21 +92,22 @@ def test_copies(lab: Lab) -> None:
         command=f"ls -la {DATA}",
         says=_findings.explain_unusable_folder,
     )
-    marked = lab.each(lambda node: node.run(f"test -e {DATA}/standby.signal").ok)
+    is_standby = lab.each(lambda node: node.run(f"test -e {DATA}/standby.signal").ok)
     db_resource = lab.nodes[0].run("cibadmin --query --xpath %s", "//primitive[@id='Db']")
+    # As long as the cluster has no resource Db, the student manages the servers by hand.
     by_hand = db_resource.status == NO_SUCH_OBJECT
-    primaries = [name for name in marked if not marked[name]]
+    primaries = [name for name in is_standby if not is_standby[name]]
     # The agent marks the primary as a standby, too, until it promotes it.
     allowed_counts = (1,) if by_hand else (0, 1)
     require(
         len(primaries) in allowed_counts,
         expected="standby.signal on all nodes but one",
-        observed=marked,
+        observed=is_standby,
         command=f"ls {DATA}",
-        says=lambda: _findings.explain_several_primaries(marked),
+        says=lambda: _findings.explain_several_primaries(is_standby),
     )
     if by_hand:
-        _require_stopped([node for node in lab if marked[node.name]])
+        _require_stopped([node for node in lab if is_standby[node.name]])
     overriding = f"grep ^primary_conninfo {DATA}/postgresql.auto.conf | tail -n 1 | grep -qv %s"
     wrong = [node.name for node in lab if node.run(overriding, f"application_name={node.name}").ok]
     require(

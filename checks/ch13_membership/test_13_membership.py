@@ -314,7 +314,8 @@ def split(lab: Lab) -> Split:
         "membership",
         says=_findings.explain_no_takeover,
     )
-    # A wrong statusurl has cost its point in chapter 05, and the survivor serves with it.
+    # Run chapter 05's check without its test of `statusurl`: a wrong one has cost its point there,
+    # and does not keep a node from serving. `wraps` keeps the check's marker, which has its hints.
     serves = wraps(could_serve)(partial(could_serve, status_page=False))
     require_invariant(serves, restrict_to(*members(lab)))
     return run_drill(chapter_13.lose_each_other, lab, Split)

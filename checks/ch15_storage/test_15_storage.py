@@ -263,7 +263,8 @@ def _find_switch_flaw(server: Node, cib: Element) -> str:
     """Say what would go wrong if the other node became the primary; empty if nothing."""
     heir = pair.get_peer(server).name
     unconstrained = scheduler.copy_without_locations(cib)
-    for name in (FILES, ADDRESS, SERVICE):  # only a mandatory rule may move it, not luck
+    # A high preference holds each resource on the old node, so only a mandatory rule can move it.
+    for name in (FILES, ADDRESS, SERVICE):
         unconstrained = scheduler.copy_with_preference(unconstrained, name, server.name, 100_000)
     graph = scheduler.compute_graph(server, promotions.copy_with_primary(unconstrained, heir, DISK))
     steps = promotions.index_steps(graph)
@@ -346,7 +347,8 @@ def partition(lab: Lab) -> Verdicts:
     )
     expected = "the handler's timeout outlasts a fencing, and is 10 s or more below that of promote"
     require_no_problem(members(lab), timing.find_handler_problem, expected, "drbdadm dump", "now")
-    # An old constraint would pass for the handler's, and the drill would then remove it.
+    # No constraint may bar the other node yet. The drill would take an old one for the work of the
+    # student's fence handler.
     spare = pair.get_peer(shop.wait_for_server(lab))
     require(
         wait_for(lambda: shop.could_take_over(spare), "daemon", every=shop.EVERY),
