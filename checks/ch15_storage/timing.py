@@ -129,12 +129,12 @@ def find_handler_problem(node: Node) -> str:
     if promote is None:
         return ""
     for attributes in promote.iterfind("attributes"):
-        promote_limit = int(attributes.get("CRM_meta_timeout", "0")) // 1000
-        if fencing + MARGIN >= promote_limit:
+        allowed = int(attributes.get("CRM_meta_timeout", "0")) // 1000
+        if fencing + MARGIN >= allowed:
             return f"a fencing takes {fencing:g} s; shorten your delay, or give promote more time"
-        if timeout + MARGIN > promote_limit:
+        if timeout + MARGIN > allowed:
             return Problem(
-                f"its handler waits for {timeout} s, but a promotion may take only {promote_limit} s",
+                f"its handler waits for {timeout} s, but a promotion may take only {allowed} s",
                 f"set the handler's `--timeout` at least {MARGIN} s below that of `promote`",
                 f"it must still outlast a fencing, which takes {fencing:g} s",
             )
