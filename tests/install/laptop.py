@@ -44,7 +44,7 @@ StandardOutput=journal+console
 """
 #: A login prompt would take the console from the session.
 KERNEL_OPTIONS = (
-    f"root=/dev/vda rw {qemu.KERNEL_OPTIONS} {qemu.EMULATED_CMDLINE} "
+    f"root=/dev/vda rw {qemu.KERNEL_OPTIONS} {qemu.EMULATED} "
     "systemd.unit=session.service systemd.mask=serial-getty@ttyS0.service"
 )
 
