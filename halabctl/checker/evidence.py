@@ -83,6 +83,7 @@ def _has_changed(item: pytest.Item) -> bool:
     check_id = plugin.get_id(item)
     answers.recording.begin(check_id)
     try:
+        # This is a playback, so `ask` returns the recorded digest, and never calls the first `str`.
         return answers.ask(str, str, "code", check_id) != _digest_code(item)
     except NotRecorded:
         return True

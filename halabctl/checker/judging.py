@@ -1,7 +1,7 @@
-"""The pytest plugin that lets a teacher's `assert` judge like `require`.
+"""The pytest plugin that makes a teacher's `assert` look at each node's result, as `require` does.
 
-To Python, `{"pacemaker01": False}` is true. So is `all()` of it, which looks only at the keys.
-So we rewrite a teacher's modules on import, and apply `halab.core.conditions` to such values.
+To Python, `{"pacemaker01": False}` is true. So is `all()` of it, which looks only at the keys. So
+we rewrite a teacher's modules on import, and apply `halab.core.conditions` to such values.
 """
 
 import ast

@@ -305,12 +305,12 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
     """
     read_only = getattr(getattr(item, "module", None), "READ_ONLY", False)
     # The steps of a held-back check are secret, so they are not passed on.
-    narrates = item.config.stash[_PARENT] and not _is_held_back(item)
+    sends_steps = item.config.stash[_PARENT] and not _is_held_back(item)
     _send_step(item, progress_events.Step("now", f"checking: {_get_title(item)}"))
     with (
         FACT_CACHE.shared(read_only),
         short_waits() if _find_cause(item) else nullcontext(),
-        progress_events.listening(partial(_send_step, item)) if narrates else nullcontext(),
+        progress_events.listening(partial(_send_step, item)) if sends_steps else nullcontext(),
     ):
         yield
 
@@ -353,7 +353,7 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
         raise overrun
 
     old_handler = signal.signal(signal.SIGALRM, interrupt)
-    signal.setitimer(signal.ITIMER_REAL, limit, 1)
+    signal.setitimer(signal.ITIMER_REAL, limit, 1)  # at the limit, and then again every second
     outcome = yield
     signal.setitimer(signal.ITIMER_REAL, 0)
     signal.signal(signal.SIGALRM, old_handler)

@@ -226,9 +226,11 @@ def _is_only_a_value(node: ast.expr) -> bool:
 
 
 def _find_constant_conditions(scope: Definition, functions: set[str]) -> Iterator[Slip]:
-    """Yield the conditions that no cluster can change, and that `is_true` cannot put right.
+    """Yield a slip for each condition whose truth is the same on every cluster.
 
-    `functions` are the names of the teacher's functions, which are true unless they are called.
+    Those that `halabctl.checker.judging` repairs by rewriting the module are no slips. `functions`
+    are the names of the teacher's functions, which are true unless they are called. The comment
+    above each `case` shows the mistake that it finds.
     """
     code = list(_walk_scope(scope))
     used_names = [node.id for node in code if isinstance(node, ast.Name)]

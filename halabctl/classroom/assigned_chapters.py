@@ -35,26 +35,27 @@ def select_chapters(
 ) -> ChapterSelection:
     """Combine the chapters that a command names with those that have counted so far."""
     graded = {chapter for outcome in outcomes.values() for chapter in outcome.parts}
-    before = record.assigned or graded
+    assigned_before = record.assigned or graded
     requested = request.week or chapter_choice.select_from_options(
         request.first, request.last, request.listed
     )
-    if before and record.listed:
+    # `record.listed` says that an earlier command has named chapters.
+    if assigned_before and record.listed:
         # The end of the range that this command does not name stays where it was.
         if request.first and not request.last:
-            requested = [name for name in requested if name <= max(before)] or requested
+            requested = [name for name in requested if name <= max(assigned_before)] or requested
         elif request.last and not request.first:
-            requested = [name for name in requested if name >= min(before)] or requested
-    passed_over = _find_added_by_update(requested, before, request)
+            requested = [name for name in requested if name >= min(assigned_before)] or requested
+    passed_over = _find_added_by_update(requested, assigned_before, request)
     requested = [name for name in requested if name not in passed_over]
     if request.week:
-        assigned = {*before, *requested}
+        assigned = {*assigned_before, *requested}
     elif not request.hand_ins:
-        assigned = set(requested if request.listed else before)
+        assigned = set(requested if request.listed else assigned_before)
     elif record.assigned and not request.has_chapter_option:
-        assigned = set(before)
+        assigned = set(assigned_before)
     elif record.listed:
-        assigned = {*before, *requested}
+        assigned = {*assigned_before, *requested}
     else:  # no earlier command has named chapters, so only the graded ones must stay
         assigned = {*graded, *requested}
     return ChapterSelection(requested, sorted(assigned), passed_over)

@@ -314,7 +314,9 @@ class Grading:
         checks = _read_held_back_checks(self.request)
         if results and not checks:
             checks = results.held_back_checks
-        present = job.make_empty_job(checks) if self.request.again else None
+        # With `--again`, this job stands for today's course and checks, to tell which grades are
+        # older.
+        todays_job = job.make_empty_job(checks) if self.request.again else None
         to_grade = {}
         for student in sorted({*self.outcomes, *(entry.student for entry in self.record.entries)}):
             attempts, outcome = (
@@ -326,8 +328,8 @@ class Grading:
                 names += planning.find_ungraded(
                     attempts, outcome, self.due, downloaded.get(student, ())
                 )
-            if outcome and present:
-                names += term_results.find_outdated(outcome, present, self.due)
+            if outcome and todays_job:
+                names += term_results.find_outdated(outcome, todays_job, self.due)
             names = [name for name in names if name in attempts]
             to_grade[student] = planning.add_dependent_chapters(
                 names, self._find_graded_attempts(student)

@@ -33,7 +33,10 @@ def find_relevant_differences(surveys: dict[Node, Survey], parts: Parts) -> list
 def compare_nodes(
     surveys: dict[Node, Survey], right_nodes: Collection[str]
 ) -> Iterator[FileDifference]:
-    """Compare each file with that of the nodes that passed the check, or else of the majority."""
+    """Yield the differences between each file and its *model*, the version that we take for right.
+
+    That is the version of the nodes that passed the check (`right_nodes`), or else of the majority.
+    """
     members = _select_members(surveys)
     service_by_path: dict[str, str] = {}
     for survey in members.values():
@@ -90,7 +93,10 @@ def _describe_difference(
 
 
 def _diff_file(surveys: dict[Node, Survey], path: str, node: Node, model: Node) -> list[str]:
-    """Return the lines that only `model` has, with a minus, and those of `node`, with a plus."""
+    """Return how `node`'s file differs from that of the node `model`, which we take for right.
+
+    Lines that only `model` has get a minus, and lines that only `node` has get a plus.
+    """
     file, model_file = surveys[node].files.get(path), surveys[model].files.get(path)
     lines, model_lines = _list_significant_lines(file), _list_significant_lines(model_file)
     if path == "/etc/hosts":  # its order means nothing
@@ -129,6 +135,7 @@ def _list_significant_lines(file: File | None) -> list[str]:
     """Return a file's lines without layout, comments, and the lines that differ by design."""
     if file is None:
         return []
+    # A pattern for a comment, for an empty line (`$`), and for the service's per-node lines.
     ignored = "|".join(filter(None, ("#", "$", SERVICES[file.service].per_node_lines)))
     lines = [re.sub(r"[ \t]+", " ", line).strip(" ") for line in file.text.split("\n")]
     return [line for line in lines if not re.match(ignored, line)]

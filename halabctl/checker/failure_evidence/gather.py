@@ -59,7 +59,7 @@ def _choose_timeout() -> float:
     """Return the seconds that the nodes get for their surveys, which grow with the load."""
     slowdown = max(machine_load.read_load_per_processor(), 1)
     timeout = min(MIN_TIMEOUT * slowdown, MAX_TIMEOUT)
-    return max(timeout, seconds(timeout))
+    return max(timeout, seconds(timeout))  # HALAB_TIMEOUT_SCALE may only lengthen it
 
 
 def _survey_lab(lab: Lab, services: list[str]) -> tuple[dict[Node, Survey], dict[str, str]]:

@@ -35,6 +35,7 @@ def find_losses(chapter: Chapter) -> list[Loss]:
     losses = sorted((loss for loss in losses if loss.points), key=lambda loss: -loss.points)
     for loss in losses:
         loss.points = round(loss.points * lost / total, 2)
+    # The largest loss takes the rounding error, so that the sum is exact.
     losses[0].points = round(lost - sum(loss.points for loss in losses[1:]), 2)
     return losses
 
@@ -52,14 +53,19 @@ def _list_mistakes(chapter: Chapter) -> list[ExerciseVerdict]:
 
 
 def _split_by_weight(chapter: Chapter) -> list[Loss]:
-    """Return the losses of a chapter whose points are those of its second pass."""
-    mended, weights = (
+    """Return the losses of a chapter whose points are those of its second pass.
+
+    That pass mends the cluster with our solutions. The points that even the mended cluster lacks
+    are one loss. Each exercise that is not right costs its weight's share of the mended cluster's
+    points.
+    """
+    mended_points, total_weight = (
         chapter.mended_points or 0,
         sum(exercise.weight for exercise in chapter.exercises),
     )
-    losses = [Loss(chapter.name, BEYOND_EXERCISES, chapter.max_points - mended)]
+    losses = [Loss(chapter.name, BEYOND_EXERCISES, chapter.max_points - mended_points)]
     for exercise in _list_mistakes(chapter):
-        cost = mended * exercise.weight / weights
+        cost = mended_points * exercise.weight / total_weight
         losses.append(Loss(chapter.name, _explain(exercise, chapter), cost, exercise.name))
     return losses
 

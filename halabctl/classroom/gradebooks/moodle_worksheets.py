@@ -39,9 +39,10 @@ def _has_same_numbers(
     *,
     only_first: bool = False,
 ) -> bool | None:
-    """Tell whether most students sent these chapters under their numbers; None if nothing tells.
+    """Tell whether most students' uploads of these chapters have their numbers from the worksheet.
 
-    With `only_first`, only each student's first upload counts.
+    Moodle puts a participant number into the path of each upload. Returns None if there is nothing
+    to compare. With `only_first`, only each student's first upload counts.
     """
     if book.platform != "Moodle":
         return None

@@ -321,6 +321,7 @@ def _enter_grade(grade: Grade, gradebook: Any) -> bool:
         return False
     into_gradebook(report.model_copy(update={"chapters": graded}), gradebook, student)
     extra = {chapter.name: grade.chapters[chapter.name] - chapter.points for chapter in graded}
+    # The last chapter also takes the rest of the total, such as an override of the total itself.
     extra[graded[-1].name] += grade.total - sum(grade.chapters[chapter.name] for chapter in graded)
     for name, points in extra.items():
         cells = gradebook.find_submission_notebook(name, name, student).grades

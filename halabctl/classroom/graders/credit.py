@@ -43,8 +43,9 @@ def judge_by_own_cluster(chapter: Chapter, required: Iterable[RequiredExercise])
 def can_raise_points(chapter: Chapter) -> bool:
     """Tell whether a second pass could give a chapter more points than it has.
 
-    At best, the mended cluster earns all points, and only the missing answers need help. Without
-    any, the lightest exercise must need it, or the first result stands.
+    At best, the mended cluster earns all points, and only the missing answers need our solutions.
+    If no answer is missing, we assume that the exercise with the least weight needs one: a pass
+    that replaces no answer gives no credit.
     """
     if not chapter.exercises:
         return False

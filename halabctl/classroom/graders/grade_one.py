@@ -67,20 +67,22 @@ def _grade_chapters(lab: GradingLab, job: Job, outcome: Outcome) -> None:
     Ends early when the student changed a program that the checks run. Raises LabError.
     """
     held_back = lab.folder / HELD_BACK if job.checks else None
+    # `passed` has each chapter with full points -> its notebook. These can build the student's own
+    # cluster for a later chapter.
     passed, previous = dict(job.passed), None
     for chapter in job.notebooks:
         print(chapter, flush=True)
-        usable = _select_same_settings(passed, chapter)
-        continues_cluster = previous in usable and chapters.can_follow(chapter, previous)
+        usable_notebooks = _select_same_settings(passed, chapter)
+        continues_cluster = previous in usable_notebooks and chapters.can_follow(chapter, previous)
         is_own_cluster = continues_cluster or grading_lab.rebuild_own_cluster(
-            lab, chapter, usable, held_back
+            lab, chapter, usable_notebooks, held_back
         )
         if not is_own_cluster:
             grading_lab.begin_in_new_lab(lab, chapter)
         previous = chapter
-        second = second_pass.SecondPass(lab, job, chapter, held_back)
+        pending_second_pass = second_pass.SecondPass(lab, job, chapter, held_back)
         if is_own_cluster:
-            second.keep_start(usable)
+            pending_second_pass.keep_start(usable_notebooks)
         grading_lab.fetch_packages(lab, chapter)
         grading_lab.run_notebook(lab, chapter, job.notebooks[chapter], lab.folder / EXECUTED)
         verdicts = _check_chapter(lab, chapter, held_back, outcome)
@@ -92,7 +94,7 @@ def _grade_chapters(lab: GradingLab, job: Job, outcome: Outcome) -> None:
             return
         if verdicts and verdicts.is_full:
             passed[chapter] = job.notebooks[chapter]
-        if verdicts and (note := second.carry_forward(verdicts)):
+        if verdicts and (note := pending_second_pass.carry_forward(verdicts)):
             outcome.notes.append(f"{chapter}: {note}")
 
 
@@ -130,6 +132,7 @@ def _select_same_settings(passed: dict[str, str], chapter: str) -> dict[str, str
 def _rule_out_the_machine(lab: GradingLab, outcome: Outcome) -> None:
     """Raise LabError if the student's nodes did not run, and halab cannot start any either."""
     verdicts = {check.id: check.verdict for chapter in outcome.chapters for check in chapter.checks}
+    # `lab.run` returns an exit status, so it is true if the command has failed.
     if verdicts.get(RUNNING, "passed") != "passed" and (lab.run("down", "--yes") or lab.run("up")):
         raise LabError(f"this machine cannot start nodes: {lab.last_output}")
 

@@ -32,10 +32,12 @@ class Mending:
 
     def run(self) -> set[str]:
         """Run all cells, and return the names of the exercises whose answers are wrong."""
+        # Exercises are judged together if their checks can pass after the same cell (`after`).
         judged_together = defaultdict(list)
         for exercise in self.required:
             if exercise.answer:
                 judged_together[exercise.after].append(exercise)
+        # The position of a cell -> the exercises to judge once it has run.
         judged_at: dict[int, list[RequiredExercise]] = {}
         for group in judged_together.values():
             judged_at.setdefault(max(map(self._find_end, group)), []).extend(group)
@@ -53,16 +55,16 @@ class Mending:
         could cover for the answer that it replaced.
         """
         suspects = self.find_failing(group)
-        settled = set(self.replaced)
+        to_replace = set(self.replaced)
         for number, suspect in enumerate(suspects):
-            trial = settled | set(suspects[number + 1 :])
+            replaced_in_trial = to_replace | set(suspects[number + 1 :])
             # If no suspect is replaced yet, the last one's trial is the run that has just failed.
-            is_trial_known = suspect is suspects[-1] and not settled.intersection(suspects)
+            is_trial_known = suspect is suspects[-1] and not to_replace.intersection(suspects)
             if not is_trial_known:
-                self._repeat(trial, end)
+                self._repeat(replaced_in_trial, end)
             if is_trial_known or self.find_failing([suspect]):
-                settled.add(suspect)
-        self._repeat(settled, end)
+                to_replace.add(suspect)
+        self._repeat(to_replace, end)
 
     def _repeat(self, replaced: set[RequiredExercise], end: int) -> None:
         """Use our solutions for these exercises, and repeat the cells from the first change on.
@@ -103,5 +105,8 @@ class Mending:
         return self.positions[exercise.cells[0]] < position < self._find_end(exercise)
 
     def _find_end(self, exercise: RequiredExercise) -> int:
-        """Return the position of the cell `after`, or of a later one that the student added."""
+        """Return the position of the last cell that must run before an exercise can be judged.
+
+        That is the cell `exercise.after`, or a later one that belongs to the student's answer.
+        """
         return max(self.positions.get(cell, 0) for cell in (exercise.after, *exercise.cells))

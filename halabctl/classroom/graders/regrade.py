@@ -64,9 +64,10 @@ def regrade(
 
 
 def _carry_over_credit(stored: Outcome, report: Report, job: Job) -> bool:
-    """Give the new verdicts their exercises and their credit. False if that needs a second pass.
+    """Copy the exercises' verdicts and the credit of an earlier second pass into the new `report`.
 
-    No evidence leaves a second pass, so its credit holds only while the checks stay the same.
+    A second pass records no evidence, so its credit holds only while the checks stay the same.
+    Returns False if a chapter with changed checks needs a new second pass.
     """
     old_chapters = {chapter.name: chapter for chapter in stored.chapters}
     for new in report.chapters:

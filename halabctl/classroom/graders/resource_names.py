@@ -15,7 +15,8 @@ CREATION = re.compile(
 def find_renames(answer: str, solution: str) -> dict[str, str]:
     """Return each name that only the answer gives a resource -> the name in our solution.
 
-    The names pair up in their order. If their numbers differ, no pair is certain.
+    The names pair up in their order. If the two texts have different counts of such names, no pair
+    is certain, and the result is empty.
     """
     in_answer, in_solution = (dict.fromkeys(CREATION.findall(text)) for text in (answer, solution))
     old = [name for name in in_answer if name not in in_solution]

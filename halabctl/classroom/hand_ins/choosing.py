@@ -1,4 +1,10 @@
-"""Choose which of a student's notebooks counts for each chapter, without running any of them."""
+"""Choose which of a student's notebooks counts for each chapter, without running any of them.
+
+An *upload* is what a student sent at one time, such as a zip file. It may have several *copies* of
+a chapter, such as a draft and the final notebook. The best copy is that upload's *candidate*. Each
+candidate has an *attempt*: the facts, such as its times, by which
+`halabctl.classroom.records.counting` decides between the uploads.
+"""
 
 import hashlib
 import json
@@ -26,9 +32,11 @@ from halabctl.editions.submission import HELPER, MANIFEST, UNGRADED
 
 #: halab reads no more notebooks of one student. A checkout with a few runs has about 50.
 MOST_NOTEBOOKS = 200
-#: What the course tells students to call. Neither does anything in the lab of a grading.
+#: Calls that the course itself suggests: to show a solution, and to reset the lab. They do not work
+#: in the lab of a grading, so `failed_cells` does not report a cell that has only such calls.
 ALLOWED = ("halab.solution", "halab.reset", "halab reset")
-#: What does the work of any chapter. A chapter's manifest may name more, as `shortcuts`.
+#: Calls with which a student could let halab do an exercise, in any chapter. A notebook's summary
+#: lists those that its own code uses. A chapter's manifest may name more, as `shortcuts`.
 SHORTCUTS = (
     *("lab.up(", "halab up", "halab.reset(", "halab reset", "reset_to(", "checkpoints."),
     *("halab.solution(", "exercises.find(", "exercises.known(", "exercises.read_all("),
@@ -43,7 +51,7 @@ TEXT = re.compile(
     r"""|(?P<quote>"{3}|'{3}|["'])(?P<string>(?:\\.|.)*?)(?:(?P=quote)|\Z)|#[^\n]*""",
     re.S | re.M,
 )
-#: What runs the text that follows it.
+#: A command that runs the string or here-document behind it, such as `python3 -c` or `bash`.
 RUNNER = re.compile(r"(?<![\w.-])(?:(?P<python>python[\d.]*)|bash|sh)(?: -c| -)? *\Z")
 #: halab as a command of a shell, and not as the argument of another one.
 COMMAND = re.compile(r"(?:^|[;&|(])\s*(?:(?:sudo|time|if|then|do) +)*(?:[\w./~-]*/)?(halab +\w+)")
@@ -112,34 +120,47 @@ def choose(
 ) -> Choice:
     """Look at a student's files, and choose the notebook that counts for each `due` chapter.
 
-    `labels` has the place of each file -> the name of its upload.
+    First, the best copy of a chapter in each upload becomes a candidate. Then one of the chapter's
+    candidates counts, usually the latest that has answers. It gets a note about every other
+    answered copy.
+
+    `labels` has the path of each file -> the name of its upload.
     """
     choice, notebooks, packing_times = (
         Choice(),
         _list_student_notebooks(hand_in),
         _read_packing_times(hand_in),
     )
-    uploads = defaultdict(list)  # one chapter in one upload -> its copies there
+    # The copies of one chapter in one upload. The key is the chapter, and three things that
+    # together identify the upload: the top folder of the file's path, its label, and its sender.
+    copies_by_upload = defaultdict(list)
     for file in sorted(notebooks, key=lambda file: len(file.place.parts))[:MOST_NOTEBOOKS]:
         try:
             summary = summarize(file)
             label = labels[file.place] if labels else ""
-            uploads[summary.chapter, file.place.parts[0], label, file.sender].append(summary)
+            copies_by_upload[summary.chapter, file.place.parts[0], label, file.sender].append(
+                summary
+            )
         except StudentError as error:
             choice.notes.append(f"{file.place.name} was refused: {error}")
-    best_copies = [_choose_best_copy(summaries, packing_times) for summaries in uploads.values()]
+    best_copies = [
+        _choose_best_copy(summaries, packing_times) for summaries in copies_by_upload.values()
+    ]
+    # The best comes last, because `find_counting` takes the last one if no time decides.
     for summary in sorted(best_copies, key=_rank_without_time):
         choice.candidates.append(Candidate(summary, _make_attempt(summary, packing_times)))
     for chapter in sorted({summary.chapter for summary in best_copies}):
         candidates = [
             candidate for candidate in choice.candidates if candidate.summary.chapter == chapter
         ]
-        attempt = find_counting([candidate.attempt for candidate in candidates])
-        chosen = next(candidate for candidate in candidates if candidate.attempt is attempt)
-        for other in chain.from_iterable(uploads.values()):
-            is_rival = other.chapter == chapter and other is not chosen.summary
-            if is_rival and other.answered and not other.ours:
-                chosen.attempt.problems.append(_explain_ignored(other, chosen, packing_times))
+        counting_attempt = find_counting([candidate.attempt for candidate in candidates])
+        chosen = next(
+            candidate for candidate in candidates if candidate.attempt is counting_attempt
+        )
+        for other_copy in chain.from_iterable(copies_by_upload.values()):
+            is_rival = other_copy.chapter == chapter and other_copy is not chosen.summary
+            if is_rival and other_copy.answered and not other_copy.ours:
+                chosen.attempt.problems.append(_explain_ignored(other_copy, chosen, packing_times))
         chosen.attempt.problems += _describe_better_backup(chosen.summary)
         if chapter in due:
             choice.chosen[chapter] = chosen
@@ -147,9 +168,9 @@ def choose(
         choice.notes.append(f"halab read only {MOST_NOTEBOOKS} of {len(notebooks)} notebooks")
     if missing := [chapter[:2] for chapter in due if chapter not in choice.chosen]:
         # A few other files may be the missing work. Many are rather a whole checkout.
-        others = [file.place.name for file in hand_in.others if not _is_added_file(file)]
-        if others and (not notebooks or len(others) < 5):
-            choice.notes.append(f"no notebook, zip or tar file: {', '.join(others[:5])}")
+        other_files = [file.place.name for file in hand_in.others if not _is_added_file(file)]
+        if other_files and (not notebooks or len(other_files) < 5):
+            choice.notes.append(f"no notebook, zip or tar file: {', '.join(other_files[:5])}")
         choice.notes.append(f"not handed in: {', '.join(missing)}")
     return choice
 
@@ -209,10 +230,12 @@ def _choose_best_copy(
     are_all_packed = all(summary.file.place.parent in packing_times for summary in summaries)
 
     def rank(summary: NotebookSummary) -> tuple:
+        """Return a key whose highest value wins. Each part only breaks a tie in those before it."""
         is_draft = not answered_folders.isdisjoint(_find_folder(summary, packing_times).parents)
-        time = packing_times[summary.file.place.parent] if are_all_packed else ""
+        packing_time = packing_times[summary.file.place.parent] if are_all_packed else ""
+        # In this order: not our solutions, has an answer, has any code of the student's, no draft.
         quality = (not summary.ours, summary.answered > 0, summary.begun, not is_draft)
-        return quality, time, _rank_without_time(summary)
+        return quality, packing_time, _rank_without_time(summary)
 
     # Among equal ranks, the shortest path wins.
     by_path = sorted(summaries, key=lambda copy: (len(copy.file.place.parts), copy.file.place))
@@ -220,9 +243,10 @@ def _choose_best_copy(
 
 
 def _rank_without_time(summary: NotebookSummary) -> tuple:
-    """Return a sort key for copies without a time: more answers first, then signs of a later one.
+    """Return a sort key for copies whose order no time of hand-in tells. The highest key wins.
 
-    The highest key wins. Canvas numbers its uploads as they come.
+    Its parts are the number of answers, the numbers in the name of a Canvas upload (which grow with
+    each upload), the file's own time, and whether the file still has the chapter's name.
     """
     file = summary.file
     upload = file.sender.upload if file.sender and file.sender.platform == "Canvas" else ""
@@ -292,7 +316,12 @@ def summarize(file: HandInFile) -> NotebookSummary:
 
 
 def _find_optional_exercises(chapter: str, code: list[NotebookNode]) -> set[str]:
-    """Return the exercises that may stay blank. The reload after a file's edit may not."""
+    """Return the names of the exercises that may stay blank. `code` are the notebook's code cells.
+
+    An exercise that edits a file may be followed by one that copies the file to the nodes and
+    reloads the service. The chapter marks that second one as optional, but the edit has no effect
+    without it. So it may not stay blank.
+    """
     optional = {
         exercise.name for exercise in exercises.list_in_chapter(chapter) if exercise.optional
     }

@@ -43,6 +43,7 @@ from halabctl.editions.merging import Stamp, is_unchanged, merge
 from halabctl.migrations import notebooks
 
 UNREADABLE = "Jupyter cannot open the file as a notebook"
+#: The most lines that a notebook may have.
 #: A line or a value of JSON costs about 100 bytes of memory, however short it is in the file.
 _MOST_LINES = 2_000_000
 TOO_LONG = f"the notebook has more than {_MOST_LINES:,} lines; clear its outputs and pasted logs"
@@ -127,12 +128,12 @@ def upgrade_old_edition(handed_in: NotebookNode, chapter: str, variant: Variant)
     release, stamp = make_released_copy(chapter, variant.node_name), Stamp.read_from(handed_in)
     metadata = handed_in.metadata.get("halab")
     version = metadata.get("version") if isinstance(metadata, dict) else None
-    may_be_todays = version in (None, student_edition.SERIES)
-    if may_be_todays and stamp and stamp == Stamp.compute(release):
+    may_be_current_edition = version in (None, student_edition.SERIES)
+    if may_be_current_edition and stamp and stamp == Stamp.compute(release):
         return unchanged
     edition_code = notebooks.find_closest_edition(handed_in, release, chapter)
     todays_code = _digest_todays_code(chapter, variant.node_name)
-    if may_be_todays and not stamp and edition_code == todays_code:
+    if may_be_current_edition and not stamp and edition_code == todays_code:
         return unchanged
     old = _sanitize(handed_in, stamp)
     unclear_ids = notebooks.restore_ids(old, edition_code)

@@ -1,4 +1,8 @@
-"""A client that asks for the page once a second, for the strip in the live picture."""
+"""A web client that requests the cluster's page at the virtual IP once a second.
+
+The live picture shows the results as the *strip*: a row with one slot for each second of the last
+minute, which tells which node served the page then. A failover shows there as a gap.
+"""
 
 import socket
 import threading
@@ -11,7 +15,8 @@ from halabctl.checker.busy import is_busy
 
 #: Seconds that the strip shows.
 SPAN = 60
-#: Seconds that an answer stands for unless a newer one follows, which may be late.
+#: A request's result fills so many one-second slots, unless a newer result overwrites them. So the
+#: strip has no hole when the next request is a little late.
 SAMPLE_LIFETIME = 3
 
 
@@ -20,7 +25,7 @@ class Visitor:
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
-        #: When each request began, and the node that answered; empty without its page.
+        #: For each request: when it began, and the node that served the page, or "" if none did.
         self.samples: deque[tuple[float, str]] = deque(maxlen=SPAN)
         self._wanted_until = 0.0
         self._has_service = False
@@ -32,19 +37,22 @@ class Visitor:
         none.
         """
         now = time.monotonic()
-        if picture["reporter"]:  # an address by itself serves no page
+        # The reporter is the node whose pacemaker told us the resources. Without one they are
+        # unknown, so we keep what we knew.
+        if picture["reporter"]:
+            # An address by itself serves no page, so a service needs a further resource.
             self._has_service = len(picture["resources"]) > len(picture["addresses"])
         if not self._has_service:
             self._wanted_until = 0.0
             self.samples.clear()
         elif picture["virtual_ip"] in picture["addresses"]:
             self._wanted_until = now + SPAN
-        answers: list[str | None] = [None] * SPAN
-        for at, node in list(self.samples):
-            second = SPAN - 1 - int(now - at)
-            for slot in range(max(second, 0), min(second + SAMPLE_LIFETIME, SPAN)):
-                answers[slot] = node
-        return answers
+        strip: list[str | None] = [None] * SPAN
+        for begun, node in list(self.samples):
+            first_slot = SPAN - 1 - int(now - begun)
+            for slot in range(max(first_slot, 0), min(first_slot + SAMPLE_LIFETIME, SPAN)):
+                strip[slot] = node
+        return strip
 
     def run(self) -> None:
         """Send a request each second while one is wanted. This never returns."""
