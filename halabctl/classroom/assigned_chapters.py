@@ -69,10 +69,11 @@ def format_numbers(chapter_names: Iterable[str]) -> str:
 def _find_added_by_update(
     requested: list[str], before: Collection[str], request: Request
 ) -> list[str]:
-    """Return the new chapters that an update has put in the middle of a teacher's usual range.
+    """Return the chapters to leave out, because an update has put them into the usual range.
 
-    The same range as last week must not raise the maximum. So the list is empty only if the command
-    names a new chapter by its number, or if the range now reaches a further chapter next to them.
+    The same `--from` and `--to` as last week must not raise the maximum points. So new chapters of
+    ours are left out if the requested chapters just below and just above them have both counted
+    `before`. If the command names a new chapter by its number, none is left out.
     """
     manifests = chapters.all_manifests()
     ours = [name for name in requested if manifests[name].folder == NOTEBOOKS]

@@ -9,13 +9,13 @@ from halabctl.classroom.records.results import Results
 
 def describe_outdated_grades(results: Results) -> list[str]:
     """Return a note about the grades that today's halab might give differently, if any."""
-    present = job.make_empty_job(results.held_back_checks)
+    todays_job = job.make_empty_job(results.held_back_checks)
     assigned = results.record.assigned
     count, needs_labs = 0, False
     for outcome in results.outcomes.values():
-        for chapter in term_results.find_outdated(outcome, present, assigned or outcome.parts):
+        for chapter in term_results.find_outdated(outcome, todays_job, assigned or outcome.parts):
             count += 1
-            if outcome.parts[chapter].conditions != present.make_part(chapter).conditions:
+            if outcome.parts[chapter].conditions != todays_job.make_part(chapter).conditions:
                 needs_labs = True
     if not count:
         return []

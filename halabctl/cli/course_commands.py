@@ -172,7 +172,8 @@ def run(
         is_lab_busy = saved_clusters.is_run_in_progress(get_current_lab().settings.paths)
     if results:  # before the run writes its page there
         run_command.refuse_own_copies(results, names, notebooks)
-    # A part, and a run that will be refused, must leave the results of the running one alone.
+    # The process of one branch (`--part`) must leave the results of the running run alone. So must
+    # a second run, which will be refused because the lab is busy.
     owns_folder = not (part or (is_lab_busy and results))
     folder_context = run_folder.prepare(results, started, names)
     with folder_context if owns_folder else nullcontext(run_folder.RunFolder(results)) as run:

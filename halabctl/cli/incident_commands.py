@@ -195,32 +195,37 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
     name = name or _choose_incident(lab, level, seed)
     seed = random.randrange(10_000) if seed is None else seed
     is_hand_in = lab.host.inside and saved_clusters.is_grading_lab(lab.settings.paths)
-    after = _ask_service(lab, "after", name) if is_hand_in else incident_files.find(name).after
+    # The incident happens on the cluster as this chapter leaves it.
+    chapter = _ask_service(lab, "after", name) if is_hand_in else incident_files.find(name).after
     chapter_choice.require_nodes(
-        chapters.select_runnable([after], lab.settings), lab.settings.nodes
+        chapters.select_runnable([chapter], lab.settings), lab.settings.nodes
     )
     chapter_choice.refuse_untrusted_working_directory()
-    way = chapter_choice.list_notebooks_up_to(after)
+    notebooks_to_run = chapter_choice.list_notebooks_up_to(chapter)
     if not lab.host.inside:
         host = start_host_for_run()
-        snapshot_lab.fill_cache_to_end(host, after)
+        snapshot_lab.fill_cache_to_end(host, chapter)
         return rerun_and_cache_snapshots(host)
     with _lock_lab(lab):
         _resume_practice(lab)
         if attempt := record.find_open_attempt(lab.settings.paths):
             fix = "`halab incident ticket` shows it, and `halab incident give-up` ends it"
             raise UsageError(f"the incident {attempt.name} is still open", fix=fix)
-        if is_hand_in and snapshots.count_covered_chapters(lab, way) < len(way):
-            snapshots.take(lab, way, print_line)  # a hand-in cannot run our chapters
+        if is_hand_in and snapshots.count_covered_chapters(lab, notebooks_to_run) < len(
+            notebooks_to_run
+        ):
+            snapshots.take(lab, notebooks_to_run, print_line)  # a hand-in cannot run our chapters
         clusters.begin_practice(lab, print_line)
-        has_snapshot = snapshots.count_covered_chapters(lab, way) == len(way)
+        has_snapshot = snapshots.count_covered_chapters(lab, notebooks_to_run) == len(
+            notebooks_to_run
+        )
         print_line(
             "building a healthy cluster"
             + ("" if has_snapshot else "; the first time takes minutes")
         )
         try:
             reset.build_to_end_of(
-                lab, way, (lambda ticket_text: None) if has_snapshot else print_line
+                lab, notebooks_to_run, (lambda ticket_text: None) if has_snapshot else print_line
             )
             ticket_text = _ask_service(lab, "start", name, seed)
         except BaseException:

@@ -93,10 +93,10 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
 
 def _resume_inside(host: Host) -> int:
     """Boot the nodes of a stopped lab, and take back a drill's faults. Returns the exit code."""
-    is_due = saved_clusters.stopped_mark(host.paths).exists() or lab_lock.find_killed_drill(
+    needs_resuming = saved_clusters.stopped_mark(host.paths).exists() or lab_lock.find_killed_drill(
         host.paths
     )
-    return run_inside(host, "up", "--empty") if is_due else 0
+    return run_inside(host, "up", "--empty") if needs_resuming else 0
 
 
 @click.command()

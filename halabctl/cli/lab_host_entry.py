@@ -284,8 +284,8 @@ def forward_signals(nsenter: int) -> list[int]:
         """Pass one signal on (signal(7))."""
         received.append(number)
         with suppress(psutil.NoSuchProcess, ProcessLookupError):  # the command has just ended
-            shared = sys.stdin.isatty() and os.getsid(nsenter) == os.getsid(0)
-            if number != signal.SIGINT or not shared:
+            shares_terminal = sys.stdin.isatty() and os.getsid(nsenter) == os.getsid(0)
+            if number != signal.SIGINT or not shares_terminal:
                 for child in psutil.Process(nsenter).children():
                     child.terminate()
 
@@ -328,8 +328,10 @@ def start_host(host: Host, *, agreed: bool = False) -> None:
 def _require_inotify(host: Host) -> None:
     """Raise MachineLacks if other labs leave too few inotify instances for one more."""
     settings = host.settings
-    starts = settings.capabilities.shares_kernel and not (host.process or host.nodes_outlive_it)
-    if starts and not inotify.has_room_for(settings.nodes):
+    will_start_containers = settings.capabilities.shares_kernel and not (
+        host.process or host.nodes_outlive_it
+    )
+    if will_start_containers and not inotify.has_room_for(settings.nodes):
         raise inotify.make_exhausted_error(f"lab {settings.name}")
 
 
@@ -396,8 +398,8 @@ def _remove_survivors(host: Host) -> None:
     settings = host.settings
     if record := host.readable_record:
         # The lab's owner may have changed the record. It does not say where root writes.
-        here = {"name": settings.name, "state": settings.state, "cache": settings.cache}
-        settings = record.load_settings().model_copy(update=here)
+        trusted_settings = {"name": settings.name, "state": settings.state, "cache": settings.cache}
+        settings = record.load_settings().model_copy(update=trusted_settings)
     lab = Lab(settings)
     system_host.admit_again(lab.settings, port=False)
     start(lab.host, None, get_calling_user(), {})

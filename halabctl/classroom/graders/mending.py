@@ -48,11 +48,12 @@ class Mending:
         return {exercise.name for exercise in self.replaced if exercise.answer}
 
     def _mend(self, group: list[RequiredExercise], end: int) -> None:
-        """Judge the exercises whose checks can pass after the cell `end`, and replace wrong ones.
+        """Judge the exercises that can pass after the cell at `end`; replace wrong answers.
 
-        One slip may fail the checks of several. So each suspect gets a trial in which our solutions
-        stand in for the later suspects. It goes in this order because a solution, once it has run,
-        could cover for the answer that it replaced.
+        One mistake may fail the checks of several exercises, the *suspects*. So each suspect gets a
+        trial, in which our solutions stand in for the later suspects and for the answers already
+        found wrong. If it still fails, its own answer is wrong. The trials go from first to last,
+        because a solution, once it has run, could cover for the answer that it replaced.
         """
         suspects = self.find_failing(group)
         to_replace = set(self.replaced)

@@ -33,7 +33,7 @@ from halabctl.editions.submission import HELPER, MANIFEST, UNGRADED
 #: halab reads no more notebooks of one student. A checkout with a few runs has about 50.
 MOST_NOTEBOOKS = 200
 #: Calls that the course itself suggests: to show a solution, and to reset the lab. They do not work
-#: in the lab of a grading, so `failed_cells` does not report a cell that has only such calls.
+#: in the lab of a grading, so they count neither as a sign of cheating nor as a failed cell.
 ALLOWED = ("halab.solution", "halab.reset", "halab reset")
 #: Calls with which a student could let halab do an exercise, in any chapter. A notebook's summary
 #: lists those that its own code uses. A chapter's manifest may name more, as `shortcuts`.

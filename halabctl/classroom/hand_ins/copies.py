@@ -210,8 +210,11 @@ def _find_newer_cells(
 ) -> set[str]:
     """Return the ids of the cells that a teacher has added or changed, and that a copy lacks.
 
-    They must not run. A cell that the student has deleted does run. `student_code` has the id of
-    each cell that the copy has -> its text.
+    They must not run, whereas a cell that the student has deleted does run. The copy's stamp, which
+    records the cells that it was made with, tells the two apart. Without a stamp, all absent cells
+    count as newer if any given cell differs from the release.
+
+    `student_code` has the id of each cell that the copy has -> its text.
     """
     code = [cell for cell in release if cell.cell_type == "code" and not is_locked(cell)]
     absent = [cell for cell in code if cell.id not in student_code]

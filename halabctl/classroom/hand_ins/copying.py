@@ -12,7 +12,8 @@ from halabctl.editions import cell_matching, student_edition
 
 #: Two students must share so many characters of comments for a note.
 LEAST_SHARED = 60
-#: A comment that more students than this and half of the class share came from a common source.
+#: A comment is no sign of copying if more than this many students have it, and also more than half
+#: of the class. Then it came from a common source.
 FEW_STUDENTS = 4
 #: The text of a comment in Python or in a shell, but not `#!/bin/sh`.
 COMMENT = re.compile(r"(?m)(?:^|\s)#+(?!!)(.*)")
@@ -79,11 +80,13 @@ def describe_shared_comments(
             authors[text].append(student)
     notes = {}
     for student, texts in comments.items():
-        shared = Counter[str]()
+        shared_characters = Counter[str]()
         for text in texts:
             if len(authors[text]) <= max(FEW_STUDENTS, len(comments) / 2):
-                shared.update(dict.fromkeys(authors[text], len(text)))
-        classmates = {name for name in shared if shared[name] >= LEAST_SHARED} - teams[student]
+                shared_characters.update(dict.fromkeys(authors[text], len(text)))
+        classmates = {
+            name for name in shared_characters if shared_characters[name] >= LEAST_SHARED
+        } - teams[student]
         if classmates:
             notes[student] = f"has the same comments as that of {_format_students(classmates)}"
     return notes

@@ -64,14 +64,17 @@ def record_attempts(
 
 
 def _set_worksheet_times(plan: StudentPlan, times: dict[str, str]) -> None:
-    """Give the uploads to Moodle their time. `times`: digest of a known upload -> its time.
+    """Set `when` in the attempts that came through Moodle, from the time in its worksheet.
 
-    A worksheet may be older or newer than the download. So an upload keeps the time with which
-    halab first saw it, and a time belongs only to the first upload that came with it.
-    Unpacking or downloading again changes the times of the files, so an upload that came without
-    a time never gets one.
+    Only the worksheet tells when a student handed in, and it may be older or newer than the
+    download. So `times` records each upload's digest -> its time, or "" for none, and three rules
+    apply:
+
+    An upload keeps the time with which halab first saw it. A time belongs only to the first upload
+    that came with it. And notebooks that once came without a time never get one, even if unpacking
+    or downloading them again has changed the times of their files.
     """
-    uploads = defaultdict(list)
+    uploads = defaultdict(list)  # the download's folder and the participant's number -> attempts
     for summary, attempt in plan.candidates:
         if (sender := summary.file.sender) and sender.platform == "Moodle":
             uploads[sender.above, sender.number].append(attempt)
@@ -92,10 +95,11 @@ def _set_worksheet_times(plan: StudentPlan, times: dict[str, str]) -> None:
 def _identify_works(
     plan: StudentPlan, known: dict[str, list[Attempt]], results: Results | None, *, preview: bool
 ) -> None:
-    """Set `work` in a student's new attempts: that of a known attempt with the same code, if any.
+    """Set `work`, the id of the student's code, in each of a student's new attempts.
 
-    A known file stays the same work when an update of the course changes the cells around it.
-    `known` has chapter -> the student's recorded attempts.
+    An attempt with the same code as a known one gets that one's id, so it needs no new grade. This
+    holds even after an update of the course has changed the cells around the answers. `known` has
+    chapter -> the student's recorded attempts.
     """
     chapters = [summary.chapter for summary, _ in plan.candidates]
     for summary, new in plan.candidates:

@@ -147,9 +147,10 @@ class Layouts:
     def _find_false_canvas_prefixes(self, folder: tuple[str, ...]) -> set[str]:
         """Return the prefixes in a folder that look like Canvas's, but are ids such as `cs_101_7`.
 
-        Canvas writes `NAME_USER_FILE_`. There, a user has one name, and a file's number belongs to
-        one chapter. A download also has each user's chapter only once, but that is the weakest
-        sign, because two downloads may share a folder.
+        Canvas begins each file's name with `NAME_USER_FILE_`, where USER and FILE are numbers. So a
+        prefix is false if its user has several names, or if files of several chapters share it. All
+        are false if the folder has only one name, and a user has the same file twice. That is the
+        weakest sign, because two downloads may share a folder.
         """
         chapters_by_prefix, names_by_user = defaultdict(set), defaultdict(set)
         name_by_prefix = {}

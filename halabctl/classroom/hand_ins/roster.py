@@ -144,7 +144,7 @@ def _split_by_owner(hand_in: HandIn, index: StudentIndex) -> list[_Portion]:
 
 def _explain_mismatches(portions: list[_Portion]) -> list[str]:
     """Return for each portion why it belongs to no single student; empty if it does."""
-    outermost: dict[str, Depth] = {}  # id -> the depth of that student's most reliable notebook
+    outermost: dict[str, Depth] = {}  # id -> the least depth at which a notebook's path has it
     with_nameless_notebook = set()
     for portion in portions:
         if portion.hand_in.notebooks and not portion.ids:

@@ -18,7 +18,7 @@ from halabctl.classroom.hand_ins.roster_file import Student
 
 #: Moodle's number of a hand-in, after the student's name.
 TRAILING_NUMBER = re.compile(r"_\d+$")
-#: Words that students put beside their name.
+#: The *filler*: words and numbers that students put beside their name, as in `lab3-ada-final`.
 _FILLER = re.compile(r"(lab|ha|hw|homework|work|workbook|chapter|final|late|copy|submission|v)?\d*")
 #: Words in the name of a folder that a teacher makes for several students.
 _BATCH = re.compile(r"(late|week|group|section|team|lab|hw|chapter)\d*|[a-z]|\d\d?")
@@ -179,7 +179,12 @@ class StudentIndex:
     def _match_plain_file(
         self, label: str, file: HandInFile, sender_ids: set[str], claimed_id: str
     ) -> Match:
-        """Match a file by the names in its path, from the outermost to the innermost."""
+        """Match a file that no platform names, by the names in its path, the outermost first.
+
+        `label` is the name of its hand-in, such as `alice` or `monday/alice`. A *batch* is a folder
+        for several students, such as `week3`. If no name in the path fits, we try `sender_ids`, the
+        students whom a platform-like name fits, and then the id from `halab submit`.
+        """
         path_name, *inner_parts = file.place.parts
         folder, *member_folders = label.split("/")
         is_batch = folder == path_name or all(map(_BATCH.fullmatch, split_words(folder)))
@@ -312,6 +317,7 @@ class StudentIndex:
             bool(_FILLER.fullmatch(normalize(token[0]))) and _name_key(token[0]) not in self.by_name
             for token in tokens
         ]
+        # Try each run of neighbouring words as the login.
         for first, last in combinations_with_replacement(range(len(tokens)), 2):
             login = bare[tokens[first].start() : tokens[last].end()]
             is_alone = all(is_filler[:first] + is_filler[last + 1 :])

@@ -58,10 +58,11 @@ def _is_of_other_team(
     earned: Attempt,
     owners: Mapping[str, set[str]],
 ) -> bool:
-    """Tell whether a team's `new` attempt does not go on from what a member has `earned`.
+    """Tell whether a team's `new` attempt comes from another team than the member's `earned` one.
 
-    It does go on if the whole team had that earlier work, or half of a team with the same name.
-    `owners` has each work -> the students whose own it is.
+    `earned` is the attempt for which `student` has points already. It is the same team if all
+    present members had that earlier work, or at least half of them and the team's name is the same.
+    `owners` has the id of each work (`Attempt.work`) -> the students whose own it is.
     """
     if new.work == earned.work:
         return False

@@ -98,6 +98,7 @@ class ClassRecord(BaseModel):
                     owners[source].add(entry.student)
         replaced, renamed = set(self.replaced), []
         for id, old in old_entries.items():
+            # The successors are the other ids to which the roster now gives this entry's uploads.
             successors = _find_successors(old, owners, old_entries, new_entries)
             have_all_moved = successors and all(owners[source] for source in old.sources)
             if have_all_moved and id not in new_entries:

@@ -60,9 +60,10 @@ def transfer_chapters(new_id: str, existing: Outcome | None, old: Outcome) -> Ou
 
 
 def find_outdated(outcome: Outcome, present: Job, assigned: Collection[str]) -> list[str]:
-    """Return the assigned chapters that another halab, other checks or incidents have graded.
+    """Return the assigned chapters whose grades are outdated.
 
-    `present` has the digests that a grading would get now.
+    A grade is outdated if halab, the checks or the incidents have changed since. `present` is an
+    empty job with the digests that a grading would get now.
     """
     names = []
     for name, part in outcome.parts.items():
@@ -143,13 +144,13 @@ def merge_evidence(path: Path, evidence: bytes, replaced: Collection[str]) -> by
     if not (old and new):
         return evidence
     old_job, job = (Job.model_validate_json(files[JOB]) for files in (old, new))
-    before, after = (Outcome.model_validate_json(files[OUTCOME]) for files in (old, new))
+    old_outcome, outcome = (Outcome.model_validate_json(files[OUTCOME]) for files in (old, new))
     other_chapters = old_job.notebooks.keys() - set(replaced)
     job.notebooks |= {name: old_job.notebooks[name] for name in other_chapters}
-    after.report = _merge_reports(before.report, after.report, replaced)
+    outcome.report = _merge_reports(old_outcome.report, outcome.report, replaced)
     new |= {name: data for name, data in old.items() if PurePosixPath(name).stem in other_chapters}
     new[JOB] = job.model_dump_json().encode()
-    new[OUTCOME] = after.model_dump_json(by_alias=True, indent=1).encode()
+    new[OUTCOME] = outcome.model_dump_json(by_alias=True, indent=1).encode()
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w:xz") as archive:
         for name, data in sorted(new.items()):

@@ -31,10 +31,13 @@ class Visitor:
         self._has_service = False
 
     def update_strip(self, picture: dict) -> list[str | None]:
-        """Keep the requests going for a watcher, and return who answered in each recent second.
+        """Return the strip, and keep the requests going for another `SPAN` seconds.
 
-        The oldest second comes first. An entry is "" if the request failed, and None if there was
-        none.
+        The requests go on only if the cluster has a service and the virtual IP. `picture` is the
+        cluster's state from `live_state.make_picture`.
+
+        The strip begins with the oldest second. Each slot has the node that served the page, "" if
+        the request failed, or None if there was no request.
         """
         now = time.monotonic()
         # The reporter is the node whose pacemaker told us the resources. Without one they are
