@@ -89,8 +89,8 @@ def _select_used(code: dict[str, str], numbers: set[str]) -> set[str]:
     """
     used = [name for name in code if _parse_chapter_number(name) in {"", *numbers}]
     others = code.keys() - set(used)
-    for user in used:  # the list grows, so we also follow what the named files name
-        named = {name for name in others if Path(name).stem in code[user]}
+    for used_file in used:  # the list grows, so we also follow what the named files name
+        named = {name for name in others if Path(name).stem in code[used_file]}
         used += named
         others -= named
     return set(used)

@@ -29,7 +29,11 @@ TELLTALE_FILES = (
 
 
 def lend(host: Host, usual: Sequence[Path], named: Sequence[Path]) -> None:
-    """Let notebooks write to the `named` folders, and to those `usual` ones that are halab's."""
+    """Let notebooks write to the `named` folders, and to those `usual` ones that are halab's.
+
+    The user has `named` the former in an option. The `usual` ones are `work` and `runs` in the
+    working directory, which count as halab's if they are new, or if halab has made them.
+    """
     if not host.record.has_two_sides:
         return
     new_folders = [folder for folder in usual if not os.path.lexists(folder)]

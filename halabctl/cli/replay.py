@@ -1,4 +1,8 @@
-"""Replay a hand-in for `halab submit`, and compare its points with those of the first page."""
+"""Replay a hand-in for `halab submit`, and compare its points with those of the first page.
+
+A *replay* grades the student's zip file in a second lab, as the teacher will. The *first page* is
+the overview in JupyterLab, which shows the points that the student's own cluster has earned.
+"""
 
 import base64
 import os
@@ -43,7 +47,7 @@ def replay(hand_in: bytes, folder: Path, packed: list[str]) -> None:
     """
     click.echo("testing it as your teacher will, which takes minutes; an interrupt keeps the file")
     try:
-        shown = {
+        first_page_grades = {
             row.facts.name: row.grade
             for row in Overview(get_current_lab().settings, folder).update_rows()
         }
@@ -56,7 +60,7 @@ def replay(hand_in: bytes, folder: Path, packed: list[str]) -> None:
                 link.sendall(base64.b64encode(hand_in) + b"\n")
             outcome = Outcome.model_validate(read_answer(answers, "replay"))
         last_replay.record(folder, outcome.chapters, packed)
-        _print_lines(*compare_with_first_page(outcome, shown, packed))
+        _print_lines(*compare_with_first_page(outcome, first_page_grades, packed))
     except KeyboardInterrupt:
         _print_lines("your hand-in is written, but untested: you stopped the replay")
     except (HalabError, OSError) as error:

@@ -44,7 +44,7 @@ from halabctl.root_side import lent_folders
 from halabctl.root_side.broker import snapshot_cache
 from halabctl.run import branching, folders, other_labs, outcomes, page
 
-# These imports are slow, and each part of a run loads this module twice.
+# These imports are slow, and the process of each branch loads this module twice.
 lazy from halab.lab.lab import Lab
 lazy from halabctl.run import booting, chain, reset, snapshots
 lazy from halabctl.run.chain import Run

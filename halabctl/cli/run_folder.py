@@ -60,7 +60,7 @@ def prepare(results: Path | None, started: str | None, names: list[str]) -> Iter
     finally:
         sys.argv = argv
         with suppress(OSError), as_owner():
-            if run.folder:  # a run that was refused meanwhile has taken the link
+            if run.folder:  # a second run, though refused, may have moved `runs/latest`
                 folders.point_latest(run.folder, RUNS)
         if run.folder and failure:
             with (

@@ -102,8 +102,8 @@ class SideBySide:
             self._end_all()
             self._gather_verdicts()
         code = next((codes[name] for name in self.names if codes.get(name)), 0)
-        known = (0, StudentError.exit_code, UsageError.exit_code)
-        return code if code in known else LabError.exit_code
+        codes_to_pass_on = (0, StudentError.exit_code, UsageError.exit_code)
+        return code if code in codes_to_pass_on else LabError.exit_code
 
     def _list_ended_parts(self) -> list[_RunningPart]:
         return [part for part in self._running if part.process.poll() is not None]

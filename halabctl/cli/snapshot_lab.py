@@ -25,6 +25,8 @@ def fill_cache(host: Host, chapter: str) -> None:
     name = snapshots.make_name(earlier_notebooks)
     if name in snapshot_cache.list_names(host) or (host.paths.snapshots / name).exists():
         return
+    # A second lab is of no use if nobody has worked in this one, which can then make the snapshot
+    # itself. Nor is it if this lab has another image, or if the disk is too full.
     has_older_image = host.record.image != str(Image(host.settings).folder)
     if (
         saved_clusters.untouched_mark(host.paths).exists()

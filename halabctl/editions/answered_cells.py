@@ -1,4 +1,8 @@
-"""Find out which exercises a student's notebook answers, for hand-ins and for the first page."""
+"""Find out which exercises a student's notebook answers, for hand-ins and for the first page.
+
+A *practice* is an exercise that has no checks and gives no points. It never counts as answered or
+as blank.
+"""
 
 import re
 from dataclasses import dataclass

@@ -58,31 +58,36 @@ def match_cells(
     A cell's name, id or text identifies it. If none of them is known, the cell takes the place of
     the release's next cell, provided that the student's notebook lacks that one.
     """
+    # A *place* is an index in the release, and an *index* one in the student's notebook.
     places = _find_places(handed_in, release)
-    in_order = _find_cells_in_order(places, len(release))
+    indexes_in_order = _find_cells_in_order(places, len(release))
     # The given cells that are still where they were. A second cell like one of them is a copy.
-    unmoved = {places[index] for index in in_order if not is_exercise(release[places[index] or 0])}
-    missing = set(range(len(release))) - set(places)
+    unmoved = {
+        places[index] for index in indexes_in_order if not is_exercise(release[places[index] or 0])
+    }
+    missing_places = set(range(len(release))) - set(places)
     texts: dict[str, str] = {}
     added: dict[str, list[str]] = defaultdict(list)
     last_place = 0
     for index, (cell, place) in enumerate(zip(handed_in, places, strict=True)):
         if place is None and is_locked(cell) and is_check_cell(cell):
             continue  # a check that only an earlier release had
-        if place is None and last_place + 1 in missing:
+        if place is None and last_place + 1 in missing_places:
             original = release[last_place + 1]
             next_source = handed_in[index + 1].source if index + 1 < len(handed_in) else None
             # If the cell below has the original's text, this one was inserted above it.
             is_inserted = next_source == original.source and next_source != cell.source
             if _can_replace(cell, original) and not is_inserted:
                 place = last_place = last_place + 1
-                missing.remove(place)
-        is_copy = place in unmoved and index not in in_order  # it runs where the student put it
+                missing_places.remove(place)
+        is_copy = (
+            place in unmoved and index not in indexes_in_order
+        )  # it runs where the student put it
         if place is not None and release[place].id not in texts and not is_copy:
             texts[release[place].id] = cell.source
         elif cell.cell_type == "code" and (place is None or not is_locked(release[place])):
             added[release[last_place].id].append(cell.source)
-        if place is not None and index in in_order:
+        if place is not None and index in indexes_in_order:
             last_place = place
     return texts, added
 

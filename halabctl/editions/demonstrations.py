@@ -1,5 +1,8 @@
 """Leave the demonstrations and the optional diagnoses out of a hand-in, so grading is faster.
 
+A *demonstration* is a given cell with the tag `only-for-show`. A *diagnosis* is an exercise in
+which a cell causes a hidden fault for the student to find.
+
 A cell is left out only if no answer can depend on it. If in doubt, it runs.
 """
 
@@ -90,7 +93,8 @@ def _may_need_any_cell(source: str, given_text: str) -> bool:
     """Tell whether a student's cell may use the result of a demonstration.
 
     That is so for an edited given cell, and for Python that the chapter has not asked for.
-    `given_text` is the cell's text in the release, and is empty for an added cell.
+    `given_text` is the cell's text in the release, and is empty for an added cell. It has the stub
+    `MISSING` if the cell is an exercise.
     """
     if source == given_text:
         return False

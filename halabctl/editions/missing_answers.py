@@ -32,6 +32,8 @@ def make_note(folder: Path, chapter: str, passed_names: list[str]) -> str:
     saved = find_handed_in_copy(folder, chapter) if passed_names else None
     if not saved or is_behind(saved):
         return ""
+    # An exercise that edits a file may be followed by one that reloads it, and that has no checks
+    # of its own. If the edit has passed, that one must have an answer, too.
     reloads = exercises.find_reloads(chapter, saved.texts)
     passed_names = [
         *passed_names,

@@ -47,17 +47,17 @@ TEXT_MARK = re.compile(r"^\W*\*\*SOLUTION:?\*\*")
 def collect(manifest: Manifest, released: NotebookNode) -> dict[str, bytes]:
     """Return path in the teacher's folder -> content. Raises UsageError for a solution in one."""
     cell_code = "\n".join(cell.source for cell in released.cells if cell.cell_type == "code")
-    waiting = [
+    paths_to_read = [
         manifest.notebook.with_suffix(".toml"),
         runner.find_module(manifest.name),
         manifest.code,
     ]
-    chapter_files = set(waiting)  # these have the chapter's name, whatever that is
+    chapter_files = set(paths_to_read)  # these have the chapter's name, whatever that is
     for module in re.findall(r"(?m)^\s*(?:from|import) (\w+)", cell_code):
-        waiting.append(manifest.folder / f"{module}.py")
+        paths_to_read.append(manifest.folder / f"{module}.py")
     contents: dict[str, bytes] = {}
-    while waiting:
-        path = waiting.pop()
+    while paths_to_read:
+        path = paths_to_read.pop()
         name = os.path.relpath(path, manifest.folder)
         if name in contents or name.startswith(".") or not os.path.isfile(path):
             continue
@@ -71,7 +71,7 @@ def collect(manifest: Manifest, released: NotebookNode) -> dict[str, bytes]:
             try:
                 if path.name.startswith("chapter_"):
                     content = strip_solutions(content, find_names_used_from(path, cell_code))
-                waiting += list_named_files(ast.parse(content), manifest.folder)
+                paths_to_read += list_named_files(ast.parse(content), manifest.folder)
             except (SyntaxError, ValueError) as error:
                 raise UsageError(
                     f"{path} cannot go into an edition: {error}", fix="correct it"
@@ -171,21 +171,21 @@ def strip_solutions(content: bytes, used_outside: set[str]) -> bytes:
         return content
     # Keep the public statements, and all that they, the notebook or other modules need.
     needed = {name for statement in public for name in _find_mentioned_names(statement)}
-    others = [
+    without_solutions = [
         statement for statement in module.body if "solutions" not in _find_defined_names(statement)
     ]
-    needed = _add_dependencies(needed | used_outside, others)
-    lost = {
+    needed = _add_dependencies(needed | used_outside, without_solutions)
+    removed_names = {
         name
         for statement in module.body
-        if statement not in others
+        if statement not in without_solutions
         for name in _find_defined_names(statement)
     }
-    if lost & needed:
+    if removed_names & needed:
         raise ValueError("other code uses `solutions`, which students do not get")
     module.body = [
         statement
-        for statement in others
+        for statement in without_solutions
         if statement in public or _find_defined_names(statement) & needed
     ]
     return f"{ast.unparse(module)}\n".encode()

@@ -202,7 +202,10 @@ def read_solved(name: str, settings: Settings) -> nbformat.NotebookNode:
 
 
 def draw_solutions(name: str, settings: Settings) -> dict[str, str]:
-    """Return exercise -> its solution, where a chapter draws its tasks from the lab's settings."""
+    """Return exercise -> its solution, for a chapter whose tasks depend on the lab's settings.
+
+    Such a chapter's module has a function `solutions`. For any other chapter, the result is empty.
+    """
     manifest = chapters.all_manifests().get(name)
     code = (
         manifests.import_course_module(manifest.code)

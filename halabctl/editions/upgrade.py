@@ -63,14 +63,12 @@ def upgrade(copy: Path, fresh: NotebookNode, complete: NotebookNode) -> str:
         if _is_untouched(old):
             write_copy(merged.notebook, copy)
             return f"{_make_link(copy)} was updated."
-        kept = _back_up(copy, version)
+        backup = _back_up(copy, version)
         write_copy(merged.notebook, copy)
     except OSError as error:
         return f"halab could not update `{copy.name}`: {error.strerror}."
-    work = ", with your answers and your own cells in it" if merged.carried else ""
-    note = (
-        f"{_make_link(copy)} was updated{work}. Your old copy is `{kept.relative_to(copy.parent)}`."
-    )
+    about_work = ", with your answers and your own cells in it" if merged.carried else ""
+    note = f"{_make_link(copy)} was updated{about_work}. Your old copy is `{backup.relative_to(copy.parent)}`."
     if merged.left:
         note += f" Only that has your answers in the removed cells {', '.join(merged.left)}."
     return note
@@ -140,13 +138,13 @@ def _back_up(copy: Path, version: str) -> Path:
     make_folder(folder)
     content = copy.read_bytes()
     for number in count(1):
-        kept = folder / (copy.name if number == 1 else f"{copy.stem}.{number}.ipynb")
-        if not kept.exists():
-            write_bytes(kept, content)
+        backup = folder / (copy.name if number == 1 else f"{copy.stem}.{number}.ipynb")
+        if not backup.exists():
+            write_bytes(backup, content)
         # An earlier update that failed afterwards may have kept the same content already.
-        if kept.is_file() and kept.read_bytes() == content:
+        if backup.is_file() and backup.read_bytes() == content:
             break
-    return kept
+    return backup
 
 
 def write_copy(notebook: NotebookNode, path: Path) -> None:

@@ -102,6 +102,8 @@ class Overview:
         with suppress(LabError):
             attempts = incident_record.read_attempts(self.paths)
         cluster = whose_cluster.find_place(self.paths)
+        # If the cluster is in the middle of an unfinished chapter, the student goes on at that
+        # step.
         is_open = cluster.chapter in self.rows and not self.rows[cluster.chapter].is_finished
         step = cluster.step if is_open else None
         next_row = self.rows[cluster.chapter] if step else self._find_next_row(cluster.chapter)
@@ -153,10 +155,8 @@ class Overview:
         reset. `reached` is the chapter that the cluster is in.
         """
         names = list(self.rows)
-        newest_time, start_index = (
-            0.0,
-            0,
-        )  # the time of the newest report, and the index of its chapter
+        # The time of the newest report, and the index of its chapter.
+        newest_time, start_index = 0.0, 0
         for index, name in enumerate(names):
             if self._lab == chapters.name_second_lab(name):
                 return self.rows[name]
@@ -179,7 +179,11 @@ class Overview:
         return row
 
     def refresh(self) -> None:
-        """Replace the overview on the first page, if it has changed. Raises OSError, ValueError."""
+        """Replace the overview on the first page, if it has changed. Raises OSError, ValueError.
+
+        The student may have edited the page. Text outside the overview stays. Text inside it stays
+        until the overview has news; then we first keep a copy of the page.
+        """
         text = self.text()
         old_page = self.page.read_text()
         overview_on_page = OVERVIEW_PART.search(old_page)

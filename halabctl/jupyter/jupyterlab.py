@@ -277,10 +277,7 @@ def _make_server_config(settings: Settings, folder: Path) -> dict:
 
 
 def _configure_live_picture() -> dict:
-    """Return jupyter-server-proxy's settings for the live picture, which ends with the server.
-
-    It ends with the server (setpriv(1)).
-    """
+    """Return jupyter-server-proxy's settings for the live picture, which ends with the server."""
     return {
         "command": [
             *("setpriv", "--pdeathsig", "TERM"),

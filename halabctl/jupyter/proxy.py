@@ -131,7 +131,7 @@ def open_jupyterlab(
 
 
 def _listen(address: str, port: int | None) -> socket.socket:
-    """Listen on a port of an address; without a port, on PORT or any free port."""
+    """Listen on a port of an address; without a port, on `DEFAULT_PORT` or any free one."""
     closed_page.ask_for_port(port or DEFAULT_PORT)
     try:
         return socket.create_server((address, port or DEFAULT_PORT))
@@ -281,7 +281,7 @@ class _Server:
         await asyncio.gather(copy_stream(reader, to_server), copy_stream(from_server, writer))
 
     def _is_in_this_lab(self, process: int) -> bool:
-        """Tell whether a process is in this lab. The user cannot tell, since all labs share it."""
+        """Tell by its pid namespace whether a process is in this lab; all labs share a user id."""
         if os.geteuid() != 0 or self.lab_pid is None:
             return True
         namespaces = [os.readlink(f"/proc/{pid}/ns/pid") for pid in (self.lab_pid, process)]

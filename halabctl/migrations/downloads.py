@@ -71,8 +71,9 @@ def find_old_downloads(files: Iterable[tuple[Attempt, list[Attempt]]]) -> set[st
 def is_older_than_graded(new: Attempt, known: list[Attempt], old_downloads: set[str]) -> bool:
     """Tell whether a file is older than the one that an old halab has graded, as a draft is.
 
-    It is if it comes from another download that this halab has read, if it is a file that it has
-    seen, or if its own time is earlier.
+    It is in three cases: it comes from another of the downloads that the old halab has read; the
+    old halab has recorded this very file; or the file's own time is earlier than that of the graded
+    one.
     """
     graded = [attempt.old_files[-1] for attempt in known if attempt.old_files and not attempt.aside]
     if not graded:

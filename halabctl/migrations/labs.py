@@ -24,10 +24,10 @@ def migrate(host: Host) -> None:
     paths = host.paths
     if not paths.host_record.exists():
         _migrate_from_0_1(host)
+    # During an incident, this mark has the number of the student's own cluster, which is kept
+    # aside. halab 0.2 left the mark empty.
     with suppress(FileNotFoundError):
-        if not saved_clusters.practice_mark(
-            paths
-        ).read_bytes():  # 0.2 did not note whose cluster waits
+        if not saved_clusters.practice_mark(paths).read_bytes():
             waiting = [
                 cluster.number
                 for cluster in saved_clusters.list_kept(paths)

@@ -22,7 +22,7 @@ from halab.course.variant import Variant, restore_default_names
 
 #: The ids of our cells. Editors give a new cell hexadecimal digits, and the grader `-added-`.
 OURS = re.compile(r"(?!.*-added-)([0-9]{2}-|check-|pcs-)")
-#: The last release that runs the given cells of every earlier edition.
+#: The last release that can grade copies of every earlier edition. We name it when we cannot.
 GRADER = "0.7.0"
 #: The first line of an exercise's shell cell. The group is the exercise.
 TRY = re.compile(r"\A\s*%%(?:nodes?|host|console) .*--exercise[ =]([\w-]+)")

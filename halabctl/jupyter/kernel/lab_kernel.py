@@ -40,6 +40,7 @@ def main(link: socket.socket, folder: Path) -> None:
     connection = request["connection"] | CHANNELS | {"transport": "ipc", "ip": f"{folder}/k"}
     (folder / "kernel.json").write_text(json.dumps(connection))
     # An installed halab writes its verdicts below the working directory.
+    # So the client's folder is usable only if the kernel can write to it, or to its `runs`.
     is_writable = any(os.access(request["cwd"] + end, os.W_OK) for end in ("", "/runs"))
     is_cwd_usable = (IN_CHECKOUT or is_writable) and os.path.isdir(request["cwd"])
     os.environ.pop(clusters.COMMAND_VARIABLE, None)

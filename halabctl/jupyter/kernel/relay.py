@@ -170,7 +170,9 @@ async def _relay(link: socket.socket, connection: dict, client_pid: int) -> None
             else:
                 await asyncio.start_server(partial(connect, channel), "127.0.0.1", connection[name])
         ended = asyncio.Event()
-        asyncio.get_running_loop().add_reader(link, ended.set)  # it speaks only when we ask
+        # The other end writes only to answer `connect`, which reads that at once. So a link that
+        # becomes readable here has been closed.
+        asyncio.get_running_loop().add_reader(link, ended.set)
         while not ended.is_set() and os.getppid() == client_pid:
             await asyncio.sleep(0.2)
 

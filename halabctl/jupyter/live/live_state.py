@@ -131,8 +131,8 @@ class Poller:
     def _get_view(self, name: str, now: float) -> NodeView:
         """Return a node's last view. If it is old, forget its addresses, which may have moved.
 
-        Its time is that of the node's last answer, so a node in a long poll does not count as
-        silent.
+        An old view gets the time of the node's last answer to any question. So a node whose poll is
+        slow, but still goes on, does not count as silent.
         """
         view = self._views[name]
         if view is NOT_POLLED or now - view.at <= MAX_VIEW_AGE:
