@@ -143,16 +143,12 @@ def find_slips_in_cell(
             yield f'halab.{function} names "{chapter}", but this chapter is "{manifest.name}"'
     if option := notebook_file.EXERCISE_OPTION.match(cell.source):
         option_name = manifest.renamed.get(option[1], option[1])
-        name_in_metadata = cell.metadata.get("halab", {}).get("exercise")
+        described = cell.metadata.get("halab", {}).get("exercise")
         continues_exercise = (
             "--keep" in cell.source.lstrip().partition("\n")[0] and option_name in exercise_names
         )
-        if (
-            name_in_metadata
-            and name_in_metadata not in (option_name, option[1])
-            and not continues_exercise
-        ):
-            yield f'it has --exercise {option[1]}, but its metadata name the exercise "{name_in_metadata}"'
+        if described and described not in (option_name, option[1]) and not continues_exercise:
+            yield f'it has --exercise {option[1]}, but its metadata name the exercise "{described}"'
 
 
 def find_slips_in_exercise(

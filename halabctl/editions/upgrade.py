@@ -63,12 +63,14 @@ def upgrade(copy: Path, fresh: NotebookNode, complete: NotebookNode) -> str:
         if _is_untouched(old):
             write_copy(merged.notebook, copy)
             return f"{_make_link(copy)} was updated."
-        backup = _back_up(copy, version)
+        kept = _back_up(copy, version)
         write_copy(merged.notebook, copy)
     except OSError as error:
         return f"halab could not update `{copy.name}`: {error.strerror}."
-    about_work = ", with your answers and your own cells in it" if merged.carried else ""
-    note = f"{_make_link(copy)} was updated{about_work}. Your old copy is `{backup.relative_to(copy.parent)}`."
+    work = ", with your answers and your own cells in it" if merged.carried else ""
+    note = (
+        f"{_make_link(copy)} was updated{work}. Your old copy is `{kept.relative_to(copy.parent)}`."
+    )
     if merged.left:
         note += f" Only that has your answers in the removed cells {', '.join(merged.left)}."
     return note

@@ -77,6 +77,8 @@ def start(
     _refuse_full_disk(host)
     if process := host.process:
         # It may be starting still: the command that started it may have been killed.
+        # Wait for what is left of a boot's time, but at least 5 s. `seconds(1)` is the factor for
+        # all waits. We divide by it, because the wait multiplies by it again.
         remaining = max(seconds("boot") - process.age, seconds(5)) / seconds(1)
         _wait_until_ready(host, remaining, lambda: host.process is not None)
         _repair(host, owner)

@@ -83,7 +83,8 @@ def main() -> None:
 def hold(paths: LabPaths, *lock: int) -> None:
     """Become the process that holds the namespaces. If it is killed, all in them dies too.
 
-    `lock` is the descriptor of the lab's lock. It is released when this process can be found.
+    `lock` is the descriptor of the lab's lock. We close it only after this process has recorded
+    itself, so that the next command finds it.
     """
     write_record(paths.process_record, Process.from_pid(os.getpid()))
     leave_keyring()

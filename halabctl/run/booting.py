@@ -47,8 +47,8 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
     for note in resumed.notes:
         line(note)
     nodes = tuple(lab.node(name) for name in resumed.nodes)
-    answers = lab.each(lambda node: _wait_for_boot(node, line), nodes)
-    if sum(answers.values()) < len(lab.nodes):
+    answers_ssh_by_node = lab.each(lambda node: _wait_for_boot(node, line), nodes)
+    if sum(answers_ssh_by_node.values()) < len(lab.nodes):
         return False
     if not resumed.recorded:
         with suppress(FileNotFoundError):
@@ -74,6 +74,7 @@ def _shorten_election(lab: Lab) -> Iterator[None]:
     might win. The settings come back after the block, even after a kill.
     """
     results = list(lab.each(lambda node: node.run(_READ_SAVED_CIB)).values())
+    # The shortcut needs every node's command to succeed, and all to print the same.
     if not all(results) or len({result.stdout for result in results}) > 1:
         yield
         return

@@ -101,8 +101,8 @@ class Run:
         folders.point_latest(self.folder, RUNS)
         self._forget_earlier_results()
         with send_verdicts_to(self.path), clusters.act_as_command(), ExitStack() as stack:
-            is_graded = saved_clusters.is_grading_lab(self.lab.settings.paths)
-            imports = FOR_A_RESET if self.skips_lessons or is_graded else _FOR_A_RUN
+            is_grading_lab = saved_clusters.is_grading_lab(self.lab.settings.paths)
+            imports = FOR_A_RESET if self.skips_lessons or is_grading_lab else _FOR_A_RUN
             kernels = Kernels(stack, len(self.names), safe_path=not self.notebooks, imports=imports)
             for index, name in enumerate(self.names):
                 if index and not chapters.can_follow(name, self.names[index - 1]):
@@ -144,10 +144,10 @@ class Run:
     ) -> int:
         """Execute one chapter and return its exit code."""
         settings = self.lab.settings
-        shortened = self._strip_lessons(name) if self.skips_lessons else None
+        without_lessons = self._strip_lessons(name) if self.skips_lessons else None
         try:
             papermill.execute_notebook(
-                shortened or self._choose_notebook(name),
+                without_lessons or self._choose_notebook(name),
                 _escape_braces(self.folder / f"{name}.ipynb"),
                 km=kernel,
                 kernel_name="python3",
@@ -175,7 +175,7 @@ class Run:
         graded = self.report.chapter(name)
         if graded.checks:
             return graded.exit_code
-        if not shortened:
+        if not without_lessons:
             return self._record_early_end(
                 name, StudentError, "the chapter ended without being graded"
             )

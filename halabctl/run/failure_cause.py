@@ -163,6 +163,7 @@ def _wait_for_kernel(node: Node) -> None:
 
 def _is_short_of_time() -> bool:
     """Tell whether the machine is overloaded, or somebody has shortened the waits."""
+    # `seconds(1)` is HALAB_TIMEOUT_SCALE, the factor for all waits, which is normally 1.
     return machine_load.is_overloaded() or seconds(1) < 1
 
 

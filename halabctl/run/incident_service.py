@@ -155,6 +155,8 @@ def _judge(
     began = time.time()
     # Read the logs before the first check, because its crashes fill them with other errors.
     log_lines = attempt.logged or _find_log_lines(lab, incident, attempt)
+    # `attempt.broken` is the digest of the setup just after the fault, so this tells whether the
+    # student has changed nothing.
     untouched = attempt.broken == load_outcome().digest_setup(lab)
     with record.edit_attempts(lab.settings.paths) as attempts:
         attempts[-1].logged = log_lines

@@ -61,7 +61,10 @@ def build_to_end_of(lab: Lab, way: list[Path], line: Callable[[str], None]) -> N
 
 
 def _build(lab: Lab, way: list[Path], line: Callable[[str], None]) -> None:
-    """Restore the newest snapshot on the way, and run the chapters after it. Raises LabError."""
+    """Restore the newest snapshot on the way, and run the chapters after it. Raises LabError.
+
+    `way` are the notebooks of all chapters to reach, in order.
+    """
     names = [path.stem for path in way]
     if not lab.settings.capabilities.makes_nodes:
         names = names[1:]  # chapter 01 makes nodes

@@ -137,7 +137,11 @@ def restore(lab: Lab, done: list[Path], line: Callable[[str], None]) -> None:
 
 
 def _start_at_once(lab: Lab) -> None:
-    """Spare a cluster with fencing the half minute that it waits for slow nodes after a boot."""
+    """Spare a cluster with fencing the half minute that it waits for slow nodes after a boot.
+
+    Each node starts its cluster with a short dc-deadtime, and prints the old value; a node whose
+    cluster already runs prints nothing. Once all nodes are ready, we put the old value back.
+    """
     deadtimes = lab.each(lambda node: node.run(_START_NOW).stdout.strip())
     if deadtime := max(deadtimes.values()):
         until.all_ready(lab)

@@ -2,6 +2,11 @@
 
 Runs in the lab's broker, as root. `halab.host.saved_clusters` describes the files, and
 `halab.course.clusters` decides which clusters are set aside.
+
+A cluster that was set aside is *kept* (or *replaced*), and has a number; 0 stands for the present
+one. Its *maker* is the command of halab that built it, and is empty for a student's cluster. A
+*practice* is an incident or the tour, after which the student's own cluster comes back. A parameter
+`spare` is the number of a kept cluster that must not be removed, because it is about to be used.
 """
 
 import os

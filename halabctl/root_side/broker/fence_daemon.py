@@ -63,7 +63,10 @@ class FenceDaemon:
         self.host, self.settings = host, host.settings
 
     def define_stranger(self) -> None:
-        """Define the domain `STRANGER`, which the daemon must refuse. Raises LabError."""
+        """Define `STRANGER`, a domain that is no node. Raises LabError.
+
+        A check uses it to show that the daemon has no power over other machines.
+        """
         Hypervisor(self.settings.capabilities.libvirt_uri).define(self.stranger)
 
     def remove_stranger(self) -> None:

@@ -133,6 +133,8 @@ def _shrink(folder: Path) -> None:
     for path in snapshots:
         latest_names.setdefault(path.stem.rpartition("-")[0], path.stem)
 
+    # Snapshots with the highest rank stay: first a chapter's current one, then one of a required
+    # chapter. The sort is stable, so among equals the one that was used last stays.
     def rank(path: Path) -> tuple[bool, bool]:
         return path.stem in latest_names.values(), path.name.startswith(required)
 

@@ -119,7 +119,8 @@ class VirshSocket(Broker):
         """Run the call's verb, and return the answer."""
         verb = VERBS[call.procedure]
         try:
-            # The verbs accept a repeat, but libvirt does not.
+            # libvirt refuses to start a running domain, or to destroy one that is off. Our verbs
+            # would accept both, so we give libvirt's error ourselves.
             is_on = self.verbs["state"](node) in (NodeState.RUNNING, NodeState.PAUSED)
             if is_on == (verb == "start"):
                 why = f"domain is {'already' if is_on else 'not'} running"

@@ -216,7 +216,7 @@ class Lxc(ContainerDomains, Engine):
     def keep_disks(self, name: str) -> None:
         """Copy the upper layers, while the nodes run on.
 
-        A file that goes meanwhile is an error, as no room is: the copy would not be whole.
+        Raises LabError if the disk is full or a file vanishes meanwhile: the copy is not whole.
         """
         snapshot = self._snapshots / name
         part, what = f"{snapshot}.part", "keep the disks"

@@ -39,7 +39,8 @@ PAGE = "/var/www/html/index.html"
 PROGRAMS = ("ip", "ping", "curl", "tree", "pgrep", "find", "ss")
 #: The advice for a machine that lacks one of these programs.
 INSTALL = "on it, run: apt-get install iproute2 iputils-ping curl tree procps findutils"
-#: Prints the facts, `key=value`.
+#: Prints the facts about a machine as lines of `key=value`. `there` lists the files of an earlier
+#: cluster, and `web` is not blank if the machine has a web server or its first page.
 FACTS = f"""
 . /etc/os-release
 echo "system=$ID $VERSION_ID"

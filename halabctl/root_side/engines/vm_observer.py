@@ -18,8 +18,8 @@ from halab.core.capabilities import VM
 from halab.core.errors import HalabError
 from halabctl.root_side.engines.vm import read_guest_addresses
 
-#: Each poll starts a program in each machine. Where the machine is emulated, that takes a good part
-#: of a second of all that it can do. After a poll that took longer than the interval, the observer
+#: Each poll starts a program in each machine, which keeps an emulated one fully busy for a good
+#: part of a second. So after a poll that took longer than the interval, the observer
 #: rests for this many times its duration.
 REST_FACTOR = 2
 

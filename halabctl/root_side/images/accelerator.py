@@ -23,7 +23,7 @@ KVM = Path("/dev/kvm")
 FINAL_MESSAGE = "Unable to mount root fs"
 #: Seconds that the kernel has to get there; with KVM it takes about one.
 BOOT_TIMEOUT = 10
-#: By how much an emulated machine is slower than the deadlines of `halab.core.timeouts` expect.
+#: An accelerator -> the factor for the waits of `halab.core.timeouts`. `tcg` is QEMU's emulation.
 SLOWNESS = {"kvm": 1.0, "tcg": 5.0}
 BOOTED = "the lab's kernel booted with it"
 #: For a machine that was only too busy when KVM was probed.

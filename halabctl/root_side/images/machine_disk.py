@@ -64,8 +64,8 @@ blacklist pcspkr
 blacklist psmouse
 blacklist ahci
 """
-#: What systemd would do at a first boot, or mount for nobody, takes half a minute where it is
-#: emulated.
+#: Runs in the new root. It switches off systemd's work for a first boot, and mounts that no node
+#: uses. Together they would take half a minute on an emulated machine.
 CUSTOMIZE = """\
 set -e
 systemctl unmask systemd-modules-load.service

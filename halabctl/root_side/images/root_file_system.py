@@ -56,7 +56,7 @@ VERSION = 3
 #: Where the container image of this project keeps packed golden images (Containerfile).
 PACKED = Path("/usr/share/halab")
 
-#: Runs in the new root. Some of its lines need a reason:
+#: Runs in the new root. `{heads}` are `CLUSTER_PACKAGES`. Some of its lines need a reason:
 #: sources.list: it names the lab host's address, so each node's own disk has it
 #: (`halab.lab.disk_files`).
 #: ShowStatus=no: a container whose console nobody reads stops in the middle of its boot or shutdown

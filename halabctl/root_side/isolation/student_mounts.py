@@ -180,10 +180,10 @@ def is_visible(path: Path) -> bool:
 
 def share(record: HostRecord, namespace: str, folders: Iterable[Path]) -> None:
     """Lend folders to the student's side of a running lab host."""
-    lent = {folder: _lend(folder, record) for folder in folders}
+    clones = {folder: _lend(folder, record) for folder in folders}
     mounts = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
     os.setns(mounts, os.CLONE_NEWNS)
-    for folder, tree in sorted(lent.items()):
+    for folder, tree in sorted(clones.items()):
         if folder.is_mount() and _identify_folder(folder.stat()) == _identify_folder(
             os.fstat(tree)
         ):

@@ -79,6 +79,7 @@ def _kill_orphans(spared: set[str]) -> bool:
     for pid in Process.from_pid(1).children:
         with suppress(OSError):
             process, folder = Process.from_pid(pid), Path("/proc", str(pid))
+            # A process's folder belongs to its user. The student's side has a range of user ids.
             is_students = folder.stat().st_uid - STUDENTS.outside in range(STUDENTS.count)
             if is_students and process.alive and os.readlink(folder / "exe") not in spared:
                 process.kill()
