@@ -101,7 +101,7 @@ def test_the_first_page_and_the_menu_keep_parts_and_readers_apart(site):
     records = chapters.all_manifests().values()
     for title, optional in (("Part one", False), ("Part two", True)):
         names = [record.name for record in records if record.optional == optional]
-        names = names if optional else ["tour", *names]
+        names = names if optional else ["tour", *names, "rehearsal"]
         assert menu[title] == names
         section = re.search(rf"(?s)<h2>{title}.*?</section>", text)[0]
         assert re.findall(r"notebooks/([\w-]+)\.html", section) == names

@@ -40,6 +40,7 @@ ALLOWED = ("halab.solution", "halab.reset", "halab reset")
 SHORTCUTS = (
     *("lab.up(", "halab up", "halab.reset(", "halab reset", "reset_to(", "checkpoints."),
     *("halab.solution(", "exercises.find(", "exercises.known(", "exercises.read_all("),
+    "snapshots.",
 )
 #: What Blackboard, nbgrader and `halab submit` add to a hand-in.
 ADDED_FILE = re.compile(r"(_attempt_[\d-]+|^timestamp)\.txt$|\.(json|md|toml)$")

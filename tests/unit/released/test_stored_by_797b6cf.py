@@ -125,7 +125,7 @@ def stopped(tmp_path, monkeypatch):
         lab.status = json.loads((top / f"{which}.status.json").read_text())
         monkeypatch.setattr(lab_commands, "become_root", lambda: None)
         monkeypatch.setattr(
-            cluster_keeper.Keeper, "_connect", lambda _, saved, __: lab.given.append(saved)
+            cluster_keeper.Keeper, "_restore_network", lambda _, saved, __: lab.given.append(saved)
         )
         monkeypatch.setattr(
             cluster_keeper.Keeper,
@@ -325,7 +325,7 @@ def test_a_teachers_incident_draws_the_same_nodes_and_values(course, settings):
     found = incident_files.find("oslo")
     given = tomllib.loads((course / "incidents" / "oslo.toml").read_text())
     assert given.items() <= found.model_dump(mode="json").items()
-    drawn = found.drawn(1, settings)
+    drawn = found.draw_values(1, settings)
     assert [drawn[name] for name in ("ACTIVE", "SPARE", "THIRD", "MODE")] == [
         "pacemaker03",
         "pacemaker01",

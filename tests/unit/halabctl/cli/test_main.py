@@ -166,7 +166,7 @@ def test_nothing_is_imported_from_the_working_directory(command: list[str], tmp_
 
 
 def test_every_python_process_starts_without_the_working_directory() -> None:
-    started = re.compile(r'sys\.executable, "-m"')
+    started = re.compile(r'sys\.executable,\s*"-m"')
     found = {path.name for path in MODULES if started.search(path.read_text())}
     # These start a notebook's own kernel in the lab, which imports from its folder as usual.
     assert found == {"launcher.py", "lab_kernel.py"}
