@@ -1,4 +1,9 @@
-"""Keep keys and passwords out of verdicts, which end up in reports and hand-ins."""
+"""Keep keys and passwords out of verdicts, which end up in reports and hand-ins.
+
+An announcement is a word such as `password=` or `auth_pass`, after which a secret follows. A line
+is searched for one with IN_LINE, and its rest with the stricter IN_REST. MENTION recognises
+harmless uses of such words, as in "password is required", and CLOSED a value whose end is certain.
+"""
 
 import errno
 import os
@@ -104,18 +109,20 @@ def redact_line(line: str) -> str:
     line = IN_CIB_CHANGE.sub(r"\1…", line)
     redacted = ""
     position = 0  # `redacted` covers the line up to here
-    key = FIRST_KEY.search(line)
-    while key:
-        is_mention = key["word"] and not is_diff and MENTION.match(line, key.end("word"))
+    announcement = FIRST_KEY.search(line)
+    while announcement:
+        is_mention = (
+            announcement["word"] and not is_diff and MENTION.match(line, announcement.end("word"))
+        )
         if is_mention:
-            key = FURTHER_KEY.search(line, key.end("word"))
+            announcement = FURTHER_KEY.search(line, announcement.end("word"))
             continue
-        redacted += f"{line[position : key.end()]}…"
+        redacted += f"{line[position : announcement.end()]}…"
         # Without `=` or `:`, a second word may belong to the secret, as in `auth "user" secret`.
-        is_assignment = key[0].rstrip().endswith(("=", ":"))
-        value = DELIMITED_VALUE.match(line, key.end()) if is_assignment else None
+        is_assignment = announcement[0].rstrip().endswith(("=", ":"))
+        value = DELIMITED_VALUE.match(line, announcement.end()) if is_assignment else None
         position = value.end() if value else len(line)
-        key = FURTHER_KEY.search(line, position)
+        announcement = FURTHER_KEY.search(line, position)
     return _redact_logins(redacted + line[position:])
 
 

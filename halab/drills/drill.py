@@ -203,7 +203,7 @@ def repair_service(lab: Lab, service: Service, *, home: Node) -> str:
     If the service does not work where it has ended up, it goes back to `home`, where it worked.
     """
     drill_repair.clean_up(lab, service)
-    if lab.holder(service.address) != home.name and service.ask(lab):
+    if lab.holder(service.address) != home.name and service.find_client_problem(lab):
         progress_events.report_step(f"bringing the service back to {home.name}")
         with suppress(HalabError), placement.service_on(home, service):
             pass  # it stays there, unless the user's configuration prefers another node

@@ -59,7 +59,10 @@ def wait_for_answer(lab: Lab, service: Service, within: str) -> str:
     """Wait until the client gets a good answer. Return what it got instead; empty if it got one."""
     try:
         return eventually(
-            lambda: service.ask(lab), lambda problem: not problem, within=within, every=1
+            lambda: service.find_client_problem(lab),
+            lambda problem: not problem,
+            within=within,
+            every=1,
         )
     except DeadlinePassed as passed:
         return str(passed.seen)
@@ -72,7 +75,7 @@ def clean_up(lab: Lab, service: Service) -> None:
         if pacemaker.status(member).failures:
             member.run("crm_resource --cleanup")
             recovery.wait_until_at_rest(member)
-        if service.ask(lab) or not lab.holder(service.address):
+        if service.find_client_problem(lab) or not lab.holder(service.address):
             member.run("crm_resource --refresh")  # or it waits for the next monitor
             recovery.wait_until_at_rest(member)
         recovery.remove_stray_addresses(member)
@@ -91,7 +94,7 @@ def find_problem(lab: Lab, service: Service) -> str:
         if list(sights.values()).count(Sight.HELD) != 1 or Sight.UNKNOWN in sights.values():
             seen = ", ".join(f"{sight} by {name}" for name, sight in sights.items())
             return f"{service.address} is {seen}"
-        problem = service.ask(lab)
+        problem = service.find_client_problem(lab)
         return f"the client gets {problem}" if problem else ""
 
     try:

@@ -71,16 +71,15 @@ class Rehearsal:
                 return self._move_and_drill(fault, node, home)
         except KeyboardInterrupt:  # the service may be on a node that cannot serve
             with suppress(HalabError), record_drill(self._lab, "a drill"):
-                if self._service.ask(self._lab):
+                if self._service.find_client_problem(self._lab):
                     drill.repair_service(self._lab, self._service, home=home)
             raise
 
     def _move_and_drill(self, fault: str, node: Node, home: Node) -> Round:
         """Move the service from `home` to a node, and drill it there if it works.
 
-        If the move fails, this round and all later ones on that node fail without a fault. If the
-        cluster moves the service away again after the drill, a problem of that move fails the
-        round, too.
+        The move there is judged, too: if it goes wrong, no fault is injected. A service that only
+        our preference has kept on the node moves once more after the drill, and that also counts.
         """
         lab, service = self._lab, self._service
         reader = SideEffectReader(lab, service)

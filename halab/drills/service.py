@@ -39,7 +39,7 @@ class Service:
         """Return a new client of this service. Raises UsageError."""
         return self.client.make_client(lab, self.address)
 
-    def ask(self, lab: Lab) -> str:
+    def find_client_problem(self, lab: Lab) -> str:
         """Use the service once, with patience. Return what was wrong; empty if nothing was."""
         return self.make_client(lab).ask(PATIENCE).problem
 

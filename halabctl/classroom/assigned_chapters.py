@@ -33,7 +33,11 @@ class ChapterSelection:
 def select_chapters(
     request: Request, record: ClassRecord, outcomes: dict[str, Outcome]
 ) -> ChapterSelection:
-    """Combine the chapters that a command names with those that have counted so far."""
+    """Combine the chapters that a command names with those that have counted so far.
+
+    `request` is this command, and `record` has what earlier commands have stored. `request.listed`
+    is the option `--chapters`, and `request.week` is `--only`.
+    """
     graded = {chapter for outcome in outcomes.values() for chapter in outcome.parts}
     assigned_before = record.assigned or graded
     requested = request.week or chapter_choice.select_from_options(
@@ -48,13 +52,13 @@ def select_chapters(
             requested = [name for name in requested if name >= min(assigned_before)] or requested
     passed_over = _find_added_by_update(requested, assigned_before, request)
     requested = [name for name in requested if name not in passed_over]
-    if request.week:
+    if request.week:  # `--only` adds a week's chapters
         assigned = {*assigned_before, *requested}
-    elif not request.hand_ins:
+    elif not request.hand_ins:  # without a download, `--chapters` replaces what counts
         assigned = set(requested if request.listed else assigned_before)
-    elif record.assigned and not request.has_chapter_option:
+    elif record.assigned and not request.has_chapter_option:  # a further download, as before
         assigned = set(assigned_before)
-    elif record.listed:
+    elif record.listed:  # a further download that names chapters adds them
         assigned = {*assigned_before, *requested}
     else:  # no earlier command has named chapters, so only the graded ones must stay
         assigned = {*graded, *requested}

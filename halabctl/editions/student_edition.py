@@ -237,7 +237,11 @@ def make_student_chapter(notebook: nbformat.NotebookNode, chapter: str) -> nbfor
 
 
 def add_check_cells(notebook: nbformat.NotebookNode, chapter: str) -> nbformat.NotebookNode:
-    """Return a complete chapter, not executed, with a cell that checks each exercise."""
+    """Return a complete chapter, not executed, with a cell that checks each exercise.
+
+    It also removes the cells and the metadata that only a teacher may see, and lets the last cell
+    return the points. The solutions in the exercises' own cells are still there.
+    """
     chapter_copy = make_unexecuted_copy(notebook)
     if notebook_file.is_handed_out(notebook):
         return chapter_copy

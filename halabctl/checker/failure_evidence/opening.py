@@ -51,7 +51,8 @@ def _open_with_hidden_cause(parts: Parts, cause: HiddenCause) -> Parts:
 def _choose_failure(parts: Parts, finding_hint: str, evidence: list[Evidence]) -> Failure | None:
     """Return the first failure of a daemon or a resource that explains the verdict, if any.
 
-    A dead daemon on any node does, unless the check has found out itself why that daemon is dead.
+    A dead daemon explains any verdict, on whichever node it has died. The exception is a check that
+    has found out by itself why that daemon is dead.
     """
     # A hint that only points to the journal names no cause.
     check_knows_cause = bool(finding_hint) and "journal" not in finding_hint
@@ -93,7 +94,11 @@ def _open_with_failure(parts: Parts, failure: Failure) -> Parts:
 
 
 def _is_about(sentence: str, failure: Failure) -> bool:
-    """Tell whether a sentence's first node has this failure, or else it names what has failed."""
+    """Tell whether a sentence speaks of this failure.
+
+    If the sentence names nodes, its first node must have the failure. If it names none, it must
+    name the daemon or the resource that has failed.
+    """
     node_names = NODE_NAME.findall(sentence)
     return node_names[0] in failure.nodes if node_names else failure.subject in sentence
 

@@ -128,12 +128,15 @@ def plan_class(
     """
     on_roster = {student.id: student for student in students or ()}
     labels = {file.place: hand_in.student for hand_in in hand_ins for file in hand_in.files}
+    # 1. Whose is each hand-in? `doubts` and `conflicts` have an id -> notes for the teacher.
     if students:
         hand_ins, doubts = roster.identify(hand_ins, students, sources)
         conflicts = roster.find_conflicts(hand_ins, students)
     else:
         doubts, conflicts = _describe_renumbered(hand_ins), {}
+    # 2. Which notebook counts for each chapter? `hand_in.student` is an id.
     choices = {hand_in.student: choosing.choose(hand_in, due, labels) for hand_in in hand_ins}
+    # 3. Compare the students: who has which edition and team, and who may have copied?
     editions = {
         id: _find_edition(student, choices.get(id, Choice())) for id, student in on_roster.items()
     }
@@ -141,6 +144,7 @@ def plan_class(
     teams = _find_teams(hand_ins, on_roster)
     warning_signs.flag_equal_files(choices, teams, edition_owners)
     warning_signs.flag_copying(choices, teams, editions)
+    # 4. Make each student's entry, and give each attempt its times, its edition and its notes.
     planned = {}
     for hand_in in hand_ins:
         id = hand_in.student
@@ -170,6 +174,7 @@ def plan_class(
         is_confirmed = id in on_roster and id not in doubts
         times = _find_worksheet_times(student, choice)
         planned[id] = StudentPlan(entry, hand_in, choice.candidates, times, is_confirmed, team)
+    # 5. Add those on the roster who have handed nothing in.
     for id in on_roster.keys() - planned.keys():
         planned[id] = StudentPlan(_make_entry(HandIn(id), on_roster[id], [NOTHING]))
     for student_plan in planned.values():
