@@ -118,7 +118,8 @@ class SideEffectReader:
                 tag = f"{name}({action.resource})"
                 text = node.run(f"{JOURNAL} --identifier=%s", since, tag).stdout
                 lines = [line for line in text.splitlines() if "ERROR" in line]
-        return " / ".join(map(_make_safe, list(dict.fromkeys(lines))[-2:]))
+        worded = [line.strip() for line in lines if re.search(r"\w", line)]
+        return " / ".join(map(_make_safe, list(dict.fromkeys(worded))[-2:]))
 
 
 def parse_scheduler_log(text: str) -> list[Action]:
