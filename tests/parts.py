@@ -28,6 +28,7 @@ NAMED = {
     "term": ["live/test_term.py", "live/test_replay.py"],
     "grades": ["live/test_journey.py", "live/test_class.py"],
     "faults": ["live/test_faults.py", "live/test_fencing.py", "live/test_packet_filter.py"],
+    "drills": ["live/test_own_service.py", "live/test_killed_drills.py"],
     "kept": ["live/test_resume.py", "live/test_released.py"],
     "branches": ["live/test_branches.py"],
     "machine": MACHINE,
