@@ -31,11 +31,9 @@ def test_a_chapter_run_too_early_offers_its_cluster_and_enter_means_no(desk):
     expect(panel.locator(".jp-Stdin-input")).to_be_visible(timeout=60_000)
     expect(panel).to_contain_text("give you our cluster from the end of chapter 02-corosync")
     panel.locator(".jp-Stdin-input").press("Enter")
-    stderr = "[data-mime-type='application/vnd.jupyter.stderr']"
-    error = desk.panel.locator(f"{stderr}, .jp-RenderedText[data-mime-type*=error]").first
-    expect(error).to_contain_text("this chapter has no cluster yet")
+    expect(panel).to_contain_text("Nothing has changed, and this lab still has no cluster.")
     expect(panel.locator("caption")).to_have_count(0)
-    expect(error).not_to_contain_text("Traceback")
+    expect(panel).not_to_contain_text("Traceback")
     desk.shot("too-early")
     desk.close_notebook()
 

@@ -366,8 +366,7 @@ def test_a_held_back_check_that_is_run_later_is_added_to_the_submission(
     report: Report, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A new cell gets a `nbgrader.api.Grade`; the stand-in is a plain object."""
-    monkeypatch.setitem(sys.modules, "nbgrader", SimpleNamespace())
-    monkeypatch.setitem(sys.modules, "nbgrader.api", SimpleNamespace(Grade=SimpleNamespace))
+    monkeypatch.setattr("halab.grading.export.Grade", SimpleNamespace)
     gradebook = Gradebook()
     into_gradebook(report, gradebook, "ann")
     report.chapters[0].checks.append(check("held-back/secret", points=1, held_back=True))
