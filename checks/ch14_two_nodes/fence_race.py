@@ -15,6 +15,7 @@ from functools import partial
 from statistics import fmean
 
 from halab.cluster import corosync, fencing, pacemaker
+from halab.cluster.fence_device import compute_device_delay
 from halab.core import progress_events
 from halab.core.errors import HalabError
 from halab.core.timeouts import WAITS, seconds, stays
@@ -27,7 +28,6 @@ from halab.lab.node import Node
 from ..common import boot_delay, drill_progress, outages, pair, stonith
 from ..common.crash_test import FAST_POLL, standby_all_but, wait_for
 from ..common.drill_steps import Verdicts, drop_packets
-from ..common.fence_delays import compute_device_delay
 from ..common.lab_views import restrict_to
 
 #: A node's requests to the fence device (fence_xvm(8)).

@@ -11,9 +11,9 @@ from halab.experiments.watch import Watch, has_moved, is_idle, is_whole
 from halab.lab.lab import Lab
 
 from ..common.experiments import Look, prepare_serving_on, serve_on
-from .audit import what_if as what_if
 from .puzzle import SHADOW, Puzzle
 from .puzzles import AUDIT, PUZZLES
+from .what_if import what_if as what_if
 
 
 def hand_out(lab: Lab) -> None:

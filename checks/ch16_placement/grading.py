@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from lxml import etree
 
+from halab.audit.simulation import SIMULATE, Outcome, Refused, simulate, simulate_scores
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.errors import StudentError
@@ -18,7 +19,6 @@ from halab.lab.lab import Lab
 
 from .puzzle import NODES, SHADOW, Demand, Event, Puzzle, compare
 from .puzzles import PUZZLES
-from .simulation import SIMULATE, Outcome, Refused, simulate, simulate_scores
 
 #: The scheduler breaks a tie by the order of the nodes' names, which this swap reverses.
 SWAP = {NODES[0]: NODES[-1], NODES[-1]: NODES[0]}

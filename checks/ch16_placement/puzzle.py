@@ -8,10 +8,9 @@ from dataclasses import dataclass, field
 
 from lxml import etree
 
+from halab.audit.simulation import Outcome
 from halab.cluster import pacemaker, scheduler
 from halab.cluster.pacemaker import Element
-
-from .simulation import Outcome
 
 NODES = ("ash", "elm", "oak")
 SHADOW = pacemaker.SHADOW

@@ -434,7 +434,7 @@ def find_unloaded_options(text: str, cmap: dict[str, str]) -> list[str]:
 
     This is quicker than `find_pending_changes`, because it starts nothing, but it sees less.
     """
-    in_file = _parse_conf_as_cmap(text)
+    in_file = parse_conf_as_cmap(text)
     differences = []
     for key in sorted({*in_file, *cmap}):
         section, _ = _split_key(key)
@@ -445,7 +445,7 @@ def find_unloaded_options(text: str, cmap: dict[str, str]) -> list[str]:
     return differences
 
 
-def _parse_conf_as_cmap(text: str) -> dict[str, str]:
+def parse_conf_as_cmap(text: str) -> dict[str, str]:
     """Return the options in a corosync.conf under the map's keys, in which nodes are numbered."""
     options = {}
     node_index = -1

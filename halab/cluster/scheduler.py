@@ -169,13 +169,21 @@ def compute_scores(node: Shell, cib: Element, names: Collection[str]) -> list[tu
 
     Raises as `compute_graph` does.
     """
+    all_scores = compute_all_scores(node, cib)
+    return [(node_name, score) for resource, node_name, score in all_scores if resource in names]
+
+
+def compute_all_scores(node: Shell, cib: Element) -> list[tuple[str, str, str]]:
+    """Return each (resource, node, score) of a transition, in pacemaker's own order.
+
+    Raises as `compute_graph` does.
+    """
     command = "crm_simulate --xml-pipe --show-scores --output-as=xml"
     answer = pacemaker.parse_result(_run_crm_simulate(node, cib, command))
-    node_scores = []
-    for score in answer.iterfind("./allocations/node_weight"):
-        if score.get("id") in names:
-            node_scores.append((score.get("node", ""), score.get("score", "")))
-    return node_scores
+    return [
+        (score.get("id", ""), score.get("node", ""), score.get("score", ""))
+        for score in answer.iterfind("./allocations/node_weight")
+    ]
 
 
 def _run_crm_simulate(node: Shell, cib: Element, command: str, *options: str) -> str:

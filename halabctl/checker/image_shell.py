@@ -24,22 +24,30 @@ USER = BASE - 2
 MEMORY = 1_000_000
 NAMESPACES = ("--mount", "--net", "--ipc")
 #: Prepares the image in the folder $1, then keeps its namespaces until stdin ends. The image has
-#: pacemaker's libraries, but its tools are only in the package repository.
+#: pacemaker's libraries, but its tools are only in the package repository. So the packages that the
+#: further arguments name are unpacked to /opt.
 PREPARE = f"""set -e
 umask 022
-root=$1/rootfs
+root=$1/rootfs repository=$1/repo
+shift
 mount --bind -o ro,nosuid "$root" "$root"
 mount -t tmpfs -o size=100m halab "$root/tmp"
 mount -t tmpfs -o mode=755 halab "$root/opt"
 mount -t tmpfs -o mode=755 halab "$root/dev"
 : > "$root/dev/null"
 mount --bind /dev/null "$root/dev/null"
-dpkg-deb --extract "$1"/repo/pacemaker-cli-utils_*.deb "$root/opt"
+for package; do dpkg-deb --extract "$repository/$package"_*.deb "$root/opt"; done
 echo halab:x:{USER}:{USER}::/tmp: | cat "$root/etc/passwd" - > "$root/opt/passwd"
 mount --bind "$root/opt/passwd" "$root/etc/passwd"
 echo ready
 exec cat
 """
+ENVIRONMENT = (
+    f"PATH=/opt/usr/sbin:{PATH}",
+    "HOME=/tmp",
+    "OCF_ROOT=/opt/usr/lib/ocf",
+    "PYTHONPATH=/opt/usr/lib/python3/dist-packages",
+)
 
 
 class ImageShell:
@@ -47,9 +55,10 @@ class ImageShell:
 
     name = "the golden image"
 
-    def __init__(self, folder: Path) -> None:
-        """`folder` has `rootfs` and `repo`."""
+    def __init__(self, folder: Path, *packages: str) -> None:
+        """`folder` has `rootfs` and `repo`. The shell has pacemaker's tools, and these packages."""
         self._folder = folder
+        self._packages = ("pacemaker-cli-utils", *packages)
         self._process: subprocess.Popen[str] | None = None
         self._starting = threading.Lock()
 
@@ -87,7 +96,7 @@ class ImageShell:
         result = run_here(
             *("nsenter", f"--target={pid}", *NAMESPACES, f"--pid=/proc/{pid}/ns/pid_for_children"),
             *("chroot", f"--userspec=+{USER}:+{USER}", "--groups=", str(self._folder / "rootfs")),
-            *("env", "--ignore-environment", f"PATH=/opt/usr/sbin:{PATH}", "HOME=/tmp"),
+            *("env", "--ignore-environment", *ENVIRONMENT),
             *("sh", "-c", f"ulimit -v {MEMORY}; echo; {line}"),
             timeout=timeout,
             input=input,
@@ -100,8 +109,9 @@ class ImageShell:
 
     def _start(self) -> subprocess.Popen[str]:
         """Start the process that holds the namespaces, and wait until the image is ready."""
+        prepare = ["sh", "-c", PREPARE, "sh", str(self._folder), *self._packages]
         process = subprocess.Popen(
-            ["unshare", *NAMESPACES, "--pid", "--fork", "sh", "-c", PREPARE, "sh", self._folder],
+            ["unshare", *NAMESPACES, "--pid", "--fork", *prepare],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

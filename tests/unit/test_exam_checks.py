@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from halab.cluster import effective, pacemaker
+from halab.cluster.fence_device import compute_device_delay
 from halab.lab.lab import Lab
 from halab.our_checks.common import fence_delays, stonith
 from tests import listing
@@ -81,7 +82,7 @@ def test_load_stretches_only_the_work_of_an_outage(gap, load, work):
     ],
 )
 def test_the_longest_delay_of_a_fence_device(params, delay):
-    assert fence_delays.compute_device_delay(params, "two") == delay
+    assert compute_device_delay(params, "two") == delay
 
 
 def test_no_parameter_of_a_fence_device_is_an_error():
@@ -90,7 +91,7 @@ def test_no_parameter_of_a_fence_device_is_an_error():
     for _ in range(500):
         names = ("pcmk_delay_base", "pcmk_delay_max", "delay")
         params = {name: "".join(draw.choices(parts, k=draw.randrange(6))) for name in names}
-        assert fence_delays.compute_device_delay(params, "two") >= 0
+        assert compute_device_delay(params, "two") >= 0
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,6 @@
 """Run crm_simulate(8) once on a CIB, and read what the cluster looks like afterwards.
 
-The grading of the puzzles and `halab audit` both use this.
+The audit and the grading of chapter 16's puzzles both use this.
 """
 
 import re
@@ -16,9 +16,11 @@ from halab.cluster.pacemaker import Element
 from halab.core.command import Result
 from halab.core.errors import LabError, StudentError
 from halab.core.shell import Shell
+from halab.core.timeouts import seconds
 
 #: Carries a transition out in the file itself, so the next event finds its result.
 SIMULATE = "crm_simulate --simulate --in-place --xml-file $CIB_file"
+STATUS = "crm_mon --output-as xml --inactive --exclude all --include nodes,resources"
 #: Separates the three XML documents that `SCRIPT` prints.
 BORDER = "<!-- next document -->"
 #: A CIB has passwords, so all copies lie in one private folder, and a crash leaves no core file.
@@ -28,7 +30,7 @@ trap 'rm -rf $folder' EXIT; trap 'exit 1' HUP PIPE TERM
 export CIB_file=cib.xml CIB_shadow_dir=$folder TMPDIR=$folder TZ=UTC; cat > cib.xml
 ({change}) >&2
 timeout {limit} {simulate} --save-graph graph.xml --quiet >&2
-crm_mon --output-as xml --inactive --exclude all --include nodes,resources
+{status}
 for file in graph.xml cib.xml; do echo '{border}'; cat $file; done"""
 #: A primitive's score. The XML that would have it is incomplete, so this reads the text.
 SCORE = re.compile(
@@ -36,11 +38,17 @@ SCORE = re.compile(
 )
 #: Seconds for one run.
 LIMIT = 60
+#: The exit status of timeout(1).
+TOO_SLOW = 124
 #: Exit status of timeout(1) or of pacemaker (crm_error(8)) -> its cause.
 REFUSALS = {
     78: "its configuration does not fit a schema of this pacemaker",
-    124: f"the scheduler needs more than {LIMIT} s for it",
+    TOO_SLOW: "the scheduler needs too long for it",
 }
+#: A cluster may need several transitions, as with a bundle. Some never come to rest.
+MOST_TRANSITIONS = 5
+#: The operations that change where a resource runs, or in which role.
+CHANGES = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 #: What the controller records after an unfencing (pacemaker, daemons/controld/controld_fencing.c):
 #: a node attribute -> the attribute of the action that has its value.
 DIGESTS = {"#digests-all": "CRM_meta_digests_all", "#digests-secure": "CRM_meta_digests_secure"}
@@ -48,6 +56,9 @@ DIGESTS = {"#digests-all": "CRM_meta_digests_all", "#digests-secure": "CRM_meta_
 
 class Refused(StudentError):
     """Pacemaker cannot compute with a CIB. Its own messages stay out, since they quote values."""
+
+    #: The exit status of the command that failed, if one did.
+    status: int | None = None
 
 
 class Instance(NamedTuple):
@@ -110,17 +121,28 @@ class Outcome:
     @property
     def stopped(self) -> set[tuple[str, str]]:
         """(resource, node) for each stop on the way."""
-        stops = set()
-        for stop in self.graph.iterfind("synapse/action_set/rsc_op[@operation='stop']"):
-            for primitive in stop.iterfind("primitive"):
-                stops.add((primitive.get("id", "").partition(":")[0], stop.get("on_node", "")))
-        return stops
+        return {(name, node) for name, task, node in list_changes(self.graph) if task == "stop"}
+
+    @property
+    def is_at_rest(self) -> bool:
+        """True if the transition had nothing to start, stop, promote or fence."""
+        return not list_changes(self.graph) and not self.fenced
 
     @property
     def fenced(self) -> set[str]:
         """The names of the nodes that the transition fences."""
         actions = self.graph.iterfind("synapse/action_set/*[@operation]")
         return {action.get("on_node", "") for action in actions if _is_fence(action)}
+
+
+def list_changes(graph: Element) -> list[scheduler.Operation]:
+    """Return the operations of a graph that change where a resource runs, or in which role."""
+    changes = []
+    for action in graph.iterfind("synapse/action_set/rsc_op"):
+        task, primitive = action.get("operation", ""), action.find("primitive")
+        if task in CHANGES and primitive is not None:
+            changes.append(scheduler.Operation(name_of(primitive), task, action.get("on_node", "")))
+    return changes
 
 
 def name_of(resource: Element) -> str:
@@ -153,7 +175,11 @@ def simulate_scores(
 
 def _run(shell: Shell, cib: Element, options: str, change: str) -> Result:
     script = SCRIPT.format(
-        change=change or "true", limit=LIMIT, simulate=f"{SIMULATE} {options}", border=BORDER
+        change=change or "true",
+        limit=f"{seconds(LIMIT):g}",
+        simulate=f"{SIMULATE} {options}",
+        status=STATUS,
+        border=BORDER,
     )
     result = shell.run("sh -c %s", script, input=etree.tostring(cib), timeout=2 * LIMIT)
     if result.status in (126, 127):  # the shell cannot run or find a command
@@ -165,9 +191,10 @@ def _run(shell: Shell, cib: Element, options: str, change: str) -> Result:
         )
         raise Refused(f"pacemaker cannot finish its own plan for {', '.join(names)}")
     if not result.ok:
-        raise Refused(
-            REFUSALS.get(result.status, f"pacemaker ends with exit status {result.status}")
-        )
+        cause = REFUSALS.get(result.status, f"pacemaker ends with exit status {result.status}")
+        refusal = Refused(cause)
+        refusal.status = result.status
+        raise refusal
     return result
 
 
@@ -188,6 +215,27 @@ def simulate(shell: Shell, cib: Element, options: str = "", change: str = "") ->
     return outcome
 
 
+def simulate_until_rest(shell: Shell, cib: Element, options: str = "") -> list[Outcome]:
+    """Run one transition with these options, and those that follow from it.
+
+    The last outcome is at rest, unless the cluster never comes to rest. Raises as `simulate` does.
+    """
+    outcomes = [simulate(shell, cib, options)]
+    while not outcomes[-1].is_at_rest and len(outcomes) < MOST_TRANSITIONS:
+        outcomes.append(simulate(shell, outcomes[-1].cib))
+    return outcomes
+
+
+def read_state(shell: Shell, cib: Element) -> Outcome:
+    """Return the cluster as the CIB has it, before any transition. Raises StudentError."""
+    script = (
+        "ulimit -c 0; export CIB_file=$(mktemp); trap 'rm -f $CIB_file' EXIT; "
+        f"trap 'exit 1' HUP PIPE TERM; cat > $CIB_file; {STATUS}"
+    )
+    result = shell.run("sh -c %s", script, input=etree.tostring(cib), timeout=LIMIT)
+    return Outcome(pacemaker.parse_result(result.stdout), etree.Element("transition_graph"), cib)
+
+
 def _record_unfencing(outcome: Outcome) -> None:
     """Record each unfencing in the CIB, as the controller would.
 
@@ -198,7 +246,7 @@ def _record_unfencing(outcome: Outcome) -> None:
         values["#node-unfenced"] = "1"  # a time; only 0 means "not yet"
         for state in outcome.cib.iterfind("status/node_state"):
             if state.get("uname") == action.get("CRM_meta_on_node"):
-                _set_attributes(state, values)
+                set_transient_attributes(state, values)
 
 
 def _record_agents(outcome: Outcome) -> None:
@@ -218,7 +266,7 @@ def _record_agents(outcome: Outcome) -> None:
                     history.set(key, value)
 
 
-def _set_attributes(state: Element, values: dict[str, str]) -> None:
+def set_transient_attributes(state: Element, values: dict[str, str]) -> None:
     """Set transient attributes of the node with this `node_state`."""
     node, parent = state.get("id", ""), state
     for tag, name in (("transient_attributes", node), ("instance_attributes", f"status-{node}")):
@@ -227,4 +275,6 @@ def _set_attributes(state: Element, values: dict[str, str]) -> None:
     for name, value in values.items():
         for pair in parent.findall(f"nvpair[@name='{name}']"):
             parent.remove(pair)
-        etree.SubElement(parent, "nvpair", id=f"status-{node}-{name[1:]}", name=name, value=value)
+        etree.SubElement(
+            parent, "nvpair", id=f"status-{node}-{name.lstrip('#')}", name=name, value=value
+        )

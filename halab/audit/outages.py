@@ -1,0 +1,118 @@
+"""Find the services that are down now or after a loss, and the cause of each."""
+
+import re
+from collections import defaultdict
+from dataclasses import dataclass
+
+from halab.audit import configuration
+from halab.audit.causes import Cause, CauseFinder
+from halab.audit.findings import Finding
+from halab.audit.losses import Loss, Service
+from halab.audit.obstacles import Obstacle, list_obstacles
+from halab.audit.simulation import list_changes, name_of
+from halab.audit.starting_point import StartingPoint
+from halab.audit.wording import join_names
+from halab.cluster import scheduler
+from halab.cluster.pacemaker import Element
+from halab.core.shell import Shell
+
+#: A bundle's container in a graph. The audit names all of them as one, without their number.
+CONTAINER = re.compile(r"(.*-(?:docker|podman))-[0-9]+")
+
+
+@dataclass(frozen=True)
+class Outage:
+    """Services that are down for the same cause, now or after the loss of the node `lost`."""
+
+    services: list[Service]
+    cause: Cause
+    lost: str = ""
+
+    @property
+    def names(self) -> str:
+        return join_names(map(str, self.services))
+
+    @property
+    def is_at_other_site(self) -> bool:
+        """True if the services only wait for a ticket, with which another site may run them."""
+        return {obstacle.kind for obstacle in self.cause.obstacles} == {"ticket"}
+
+    def make_finding(self) -> Finding:
+        ending = "s" if len(self.services) == 1 else ""
+        kind, problem = "runs-nowhere", f"{self.names} should run, but run{ending} nowhere"
+        if self.lost:
+            kind, problem = "stays-down", f"If we lose {self.lost}, {self.names} stay{ending} down"
+        return Finding(
+            kind,
+            ", ".join(dict.fromkeys(service.resource for service in self.services)),
+            f"{problem}, because {self.cause.text}",
+            self.cause.advice,
+            self.cause.repair,
+        )
+
+
+def list_stopped(cluster: StartingPoint) -> list[str]:
+    """Return the services that do not run because their target role is Stopped."""
+    running = {instance.resource for instance in cluster.at_rest.running}
+    stopped = set()
+    for resource in cluster.at_rest.status.iterfind("resources//resource"):
+        # crm_mon shows the target role in force, also if a group or a clone has set it.
+        if resource.get("target_role", "").lower() == "stopped":
+            stopped.add(name_of(resource))
+    return sorted(stopped - running - cluster.at_rest.devices)
+
+
+def list_down_now(cluster: StartingPoint) -> list[Service]:
+    """Return the services and promoted roles that should run, but do not."""
+    running = {instance.resource for instance in cluster.at_rest.running}
+    promoted = {instance.resource for instance in cluster.at_rest.running if instance.promoted}
+    excused = cluster.at_rest.devices | set(list_stopped(cluster))
+    down = []
+    for resource in cluster.at_rest.cib.iterfind("configuration/resources//*"):
+        name = resource.get("id", "")
+        if resource.tag == "bundle" and resource.find("primitive") is None:
+            # Its containers are the service. pacemaker names them after the bundle and its engine.
+            name += "-" + next(part.tag for part in resource if part.get("image"))
+        elif resource.tag != "primitive":
+            continue
+        if name in excused:
+            continue
+        if name not in running:
+            down.append(Service(name))
+        elif configuration.is_promotable(resource) and name not in promoted:
+            down.append(Service(name, promoted=True))
+    return down
+
+
+def make_last_node_outage(loss: Loss) -> Outage:
+    """Return the outage after the loss of the only cluster node that is online."""
+    obstacle = Obstacle("node state", "no other cluster node is online", "Start or add one.")
+    return Outage(loss.describe().down, Cause(((obstacle,),)), loss.node)
+
+
+def explain_outages(
+    shell: Shell,
+    cluster: StartingPoint,
+    cib: Element,
+    down: list[Service],
+    deadline: float,
+    lost: str = "",
+) -> list[Outage]:
+    """Find why these services are down in a simulated CIB, and group them by their cause."""
+
+    def list_recovered(changed: Element) -> set[Service]:
+        recovered = set()
+        for resource, task, _ in list_changes(scheduler.compute_graph(shell, changed)):
+            if task in ("start", "promote"):
+                recovered.add(Service(resource, promoted=task == "promote"))
+                if container := CONTAINER.fullmatch(resource):
+                    recovered.add(Service(container[1]))
+        return recovered
+
+    if not down:
+        return []
+    finder = CauseFinder(cib, list_obstacles(cluster, cib, lost), list_recovered, deadline)
+    by_cause = defaultdict(list)
+    for service in down:
+        by_cause[finder.find(service.resource, [service])].append(service)
+    return [Outage(services, cause, lost) for cause, services in by_cause.items()]
