@@ -4,6 +4,8 @@ import json
 import re
 from dataclasses import dataclass
 
+from lxml import etree
+
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
 from halab.core.errors import LabError, UsageError
@@ -97,6 +99,8 @@ def convert(shell: Shell, text: CrmText) -> Element:
     if not result.ok:
         raise LabError(f"crmsh does not run on {shell.name}", fix="halab doctor")
     cib = pacemaker.parse(result.stdout[result.stdout.find("<cib") :], "cib")
+    if cib.find("status") is None:
+        etree.SubElement(cib, "status")
     for element in cib.iter():
         element.sourceline = 0  # the user's file has other lines
     return cib

@@ -76,7 +76,7 @@ def make_finding(stray: Follower, saved: Element) -> Finding:
     if colocations:
         why = f"the colocation {names} does not bind it to the promoted role"
     elif stray.links:
-        why = f"an order such as {names} does not place it, and it has no colocation"
+        why = f"it has no colocation, and its order ({names}) does not place it"
 
     repair = Repair()
     for colocation in colocations:

@@ -145,8 +145,9 @@ def _explain_all_outages(
             return outages.explain_outages(shell, cluster, cluster.at_rest.cib, down, deadline)
         if not loss.transitions:
             return [outages.make_last_node_outage(loss)] if loss.describe().down else []
-        report_progress(f"looking for the causes of outages after the loss of {loss.node}")
         cib, down = loss.transitions[-1].cib, loss.describe().down
+        if down:
+            report_progress(f"looking for the causes of the outages after the loss of {loss.node}")
         return outages.explain_outages(shell, cluster, cib, down, deadline, loss.node)
 
     return [outage for found in run_side_by_side(explain, [None, *losses]) for outage in found]
@@ -172,8 +173,8 @@ def _judge_loss(
         row.reasons.append("the cluster does not fence it, and then recovers nothing any more")
     own_outages = [outage for outage in all_outages if outage.lost == loss.node]
     for outage in own_outages:
-        is_only_one = len(own_outages) == 1 and loss.node not in gaps
-        row.reasons.append(outage.cause.text + ("" if is_only_one else f" ({outage.names})"))
+        concerned = f" ({outage.names})" if len(own_outages) > 1 else ""
+        row.reasons.append(outage.cause.text + concerned)
     for stray in strays:
         if stray.is_apart(loss.running) and not (fencer.is_enabled and loss.node in gaps):
             row.stays_down.append(_name_stray(stray))

@@ -75,11 +75,12 @@ class Loss:
 
     def describe_without_fencing(self) -> Effects:
         """Say what the loss does if the fencing never succeeds, so that nothing starts again."""
-        interrupted = self._list_interrupted()
+        kept = {(instance.resource, instance.node) for instance in self.running}
+        kept -= self._list_interrupted()
         undisturbed = [
             instance
-            for instance in set(self.before.running) & set(self.running)
-            if (instance.resource, instance.node) not in interrupted
+            for instance in self.before.running
+            if (instance.resource, instance.node) in kept
         ]
         return self._compare(undisturbed, set(), [])
 

@@ -41,7 +41,9 @@ class Outage:
         ending = "s" if len(self.services) == 1 else ""
         kind, problem = "runs-nowhere", f"{self.names} should run, but run{ending} nowhere"
         if self.lost:
-            kind, problem = "stays-down", f"If we lose {self.lost}, {self.names} stay{ending} down"
+            kind, problem = "stays-down", f"{self.names} stay{ending} down if we lose {self.lost}"
+        if self.services[0].promoted:  # these words begin with "the", and not with a name
+            problem = problem[0].upper() + problem[1:]
         return Finding(
             kind,
             ", ".join(dict.fromkeys(service.resource for service in self.services)),

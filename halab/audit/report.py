@@ -51,8 +51,10 @@ class Report:
         if "fencing-off" in kinds:
             sentences.append("Fencing is off, so no loss of a node is safe.")
         if not sentences and self.faults:
-            more = f", and {len(kinds) - 1} more" if len(kinds) > 1 else ""
-            sentences.append(f"The failover is not proved. {self.faults[0].problem}{more}.")
+            count = f"{len(kinds)} faults. The first" if len(kinds) > 1 else "a fault"
+            sentences.append(
+                f"The failover is not proved, because of {count}: {self.faults[0].problem}."
+            )
         if not sentences and self.fatal_nodes:
             sentences.append(f"The loss of {join_names(self.fatal_nodes, 'or')} is not safe.")
         if self.not_judged:
