@@ -29,6 +29,7 @@ NAMED = {
     "grades": ["live/test_journey.py", "live/test_class.py"],
     "faults": ["live/test_faults.py", "live/test_fencing.py", "live/test_packet_filter.py"],
     "drills": ["live/test_own_service.py", "live/test_killed_drills.py"],
+    "audit": ["live/test_audit_on_lab.py", "live/test_audit.py"],
     "kept": ["live/test_resume.py", "live/test_released.py"],
     "branches": ["live/test_branches.py"],
     "machine": MACHINE,

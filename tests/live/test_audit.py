@@ -1,5 +1,6 @@
-"""`halab audit` finds each flaw that is planted in a sound CIB, and no other. It needs no lab."""
+"""`halab audit` finds each mistake that is planted in a sound CIB, and no other. It needs no lab."""
 
+import gzip
 import json
 import subprocess
 import sys
@@ -8,159 +9,117 @@ from contextlib import closing
 import pytest
 from lxml import etree
 
+from halab.audit import agents, crm_text, saved_cib, votes
+from halab.audit.findings import KINDS
+from halab.audit.judge import audit
+from halab.core.errors import UsageError
 from halab.core.settings import load
-from halab.our_checks.ch16_placement.audit import audit
-from halab.our_checks.ch16_placement.flaws import KINDS
-from halab.our_checks.ch16_placement.puzzle import Puzzle
 from halabctl.checker.image_shell import ImageShell
 from halabctl.root_side.images.root_file_system import Image
-
-MONITOR = '<operations><op id="{}-op" name="monitor" interval="30s"/></operations>'
-SOUND = Puzzle(
-    f"""<primitive id="Power" class="stonith" type="fence_ipmilan">{MONITOR.format("Power")}
-    <instance_attributes pcmk_host_map="ash:1;ELM:2;oak:3" password="hunter2"/></primitive>
-    <primitive id="Web">{MONITOR.format("Web")}</primitive>
-    <clone id="All"><primitive id="Cache">{MONITOR.format("Cache")}</primitive></clone>""",
-    [],
-)
+from tests.live.audit_cases import CASES, PAIR, SBD, SOUND, WEB, Case, device
 
 
 @pytest.fixture(scope="module")
 def shell():
     image = Image(load())
     image.build()
-    with closing(ImageShell(image.folder)) as shell:
+    with closing(ImageShell(image.folder, *agents.PACKAGES, "crmsh")) as shell:
         yield shell
 
 
-def add(path, xml):
-    return lambda cib: cib.find(path).append(etree.fromstring(xml))
+@pytest.mark.parametrize("name", CASES)
+def test_it_finds_what_is_planted_and_shows_no_secret(shell, name):
+    case = CASES[name]
+    report = audit(shell, case.make_cib(shell))
+    print(report)
+    kinds = {True: set(), False: set()}
+    for finding in report.findings:
+        kinds[finding.is_fault].add(finding.kind)
+    assert kinds == {True: set(case.faults.split()), False: set(case.remarks.split())}
+    assert case.fatal is None or report.fatal_nodes == case.fatal.split()
+    assert case.shows in repr(report)
+    assert report.survives == (case.is_judged and not case.faults)
+    assert report.survives == report.verdict.startswith("Every service runs")
+    assert "hunter2" not in f"{report!r}{report._repr_html_()}{report.json}"
 
 
-def pair(path, tag, name, value):
-    nvpair = f'<nvpair id="p-{name}" name="{name}" value="{value}"/>'
-    return add(path, f'<{tag} id="s-{name}" score="INFINITY">{nvpair}</{tag}>')
+def test_each_kind_of_finding_has_a_case():
+    planted = {kind for case in CASES.values() for kind in f"{case.faults} {case.remarks}".split()}
+    assert planted == set(KINDS)
 
 
-def option(name, value):
-    return pair(".//crm_config", "cluster_property_set", name, value)
-
-
-def device(name, value):
-    return pair(".//*[@id='Power']", "instance_attributes", name, value)
-
-
-def meta(resource, name, value):
-    return pair(f".//*[@id='{resource}']", "meta_attributes", name, value)
-
-
-def on_oak(name):
-    return pair(".//nodes/node[@uname='oak']", "instance_attributes", name, "on")
-
-
-def ban(name, node):
-    xml = f'<rsc_location id="{name}" rsc="Web" node="{node}" score="-INFINITY"/>'
-    return add(".//constraints", xml)
-
-
-def without(path):
-    return lambda cib: [one.getparent().remove(one) for one in cib.xpath(path)]
-
-
-def offline(cib):
-    down = {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "down"}
-    cib.find("status/node_state[@uname='oak']").attrib.update(down)
-
-
-FAILED = """<transient_attributes id="t"><instance_attributes id="t-a">
-<nvpair id="t-f" name="fail-count-Web#monitor_30000" value="1"/>
-</instance_attributes></transient_attributes>"""
-LEVEL = """<fencing-topology>
-<fencing-level id="l" target="oak" index="1" devices="Power,Gone"/></fencing-topology>"""
-PAIR = without("//*[@uname='oak']")
-CASES = [
-    ([], []),
-    ([option("stonith-enabled", "off")], ["fencing-off stonith-enabled"]),
-    ([device("pcmk_host_map", "ash:1;elm:2")], ["unfenceable oak"]),
-    ([device("pcmk_host_map", "ash:1;elm:2"), device("pcmk_host_list", "x,oak")], []),
-    ([device("pcmk_host_map", "ash:1"), device("pcmk_host_check", "dynamic-list")], []),
-    ([device("pcmk_host_map", "ash:1"), option("stonith-watchdog-timeout", "10s")], []),
-    ([add("configuration", LEVEL)], ["unfenceable oak"]),
-    (
-        [meta("Power", "target-role", "Stopped")],
-        [f"unfenceable {n}" for n in ("ash", "elm", "oak")],
-    ),
-    ([option("no-quorum-policy", "ignore")], ["quorum-ignored no-quorum-policy"]),
-    ([option("maintenance-mode", "true")], ["maintenance-mode maintenance-mode"]),
-    ([ban(f"no-{name}", name) for name in ("ash", "elm", "oak")], ["runs-nowhere Web"]),
-    ([meta("Web", "target-role", "Stopped")], []),
-    ([meta("All", "target-role", "Stopped")], []),
-    ([add(".//constraints", '<rsc_ticket id="site" rsc="Web" ticket="shop"/>')], []),
-    ([PAIR], ["fence-race ash and elm"]),
-    ([PAIR, device("pcmk_delay_base", "ash:10s")], []),
-    ([PAIR, option("priority-fencing-delay", "15s")], []),
-    ([offline], ["node-offline oak"]),
-    ([on_oak("maintenance")], ["node-maintenance oak"]),
-    ([meta("Web", "is-managed", "false")], ["unmanaged Web"]),
-    ([meta("All", "maintenance", "true")], ["unmanaged All"]),
-    ([meta("All", "is-managed", "false")], ["unmanaged All"]),
-    ([add("status/node_state", FAILED)], ["failure Web"]),
-    ([ban("cli-ban-Web-on-oak", "oak")], ["forgotten-move cli-ban-Web-on-oak"]),
-    ([on_oak("standby")], ["standby oak"]),
-    ([without("//*[@id='Web']/operations")], ["no-monitor Web"]),
-]
-
-
-def planted(*changes):
-    cib = SOUND.cib()
-    del cib.find(".//primitive").attrib["provider"]  # a fence agent has none
-    for change in changes:
-        change(cib)
-    return cib
-
-
-@pytest.mark.parametrize("changes, expected", CASES)
-def test_it_finds_what_is_planted_and_shows_no_secret(shell, changes, expected):
-    found = audit(shell, planted(*changes))
-    assert [f"{flaw.kind} {flaw.object}" for flaw in found.flaws] == expected
-    assert "hunter2" not in f"{found!r}{found._repr_html_()}{found.json}"
-
-
-def test_a_pair_with_a_quorum_device_has_no_fence_race(shell):
-    found = audit(shell, planted(PAIR), quorum_device=True)
-    assert found.flaws == [] and "one for the quorum device" in repr(found)
-
-
-def test_a_node_that_still_joins_is_not_in_standby(shell):
-    cib = planted()
-    cib.find("status/node_state[@uname='oak']").set("join", "down")
-    assert "standby" not in [flaw.kind for flaw in audit(shell, cib).flaws]
-
-
-def test_pcs_repairs_a_fence_device_with_its_command_stonith(shell):
-    found = audit(shell, planted(without("//operations")))
-    tools = {flaw.object: flaw.pcs.split()[1] for flaw in found.flaws}
-    assert tools == {"Power": "stonith", "Web": "resource", "Cache": "resource"}
-
-
-def test_each_kind_of_flaw_has_a_case():
-    assert {text.split()[0] for _, expected in CASES for text in expected} == set(KINDS)
+def test_a_quorum_device_ends_the_race_and_lets_a_watchdog_fence(shell):
+    for text in (PAIR + WEB + device(), PAIR + WEB + SBD):
+        report = audit(shell, Case(text).make_cib(shell), has_quorum_device=True)
+        assert report.survives and "one for the quorum device" in repr(report)
 
 
 @pytest.mark.parametrize(
-    "changes, status, fatal",
+    "quorum, fatal",
+    [("two_node: 1", []), ("", ["ash", "elm"]), ("auto_tie_breaker: 1", ["ash"])],
+)
+def test_a_corosync_conf_replaces_the_assumed_votes(shell, quorum, fatal):
+    nodes = "node {\nname: ash\nnodeid: 1\n}\nnode {\nname: elm\nnodeid: 2\n}"
+    conf = f"quorum {{\nprovider: corosync_votequorum\n{quorum}\n}}\nnodelist {{\n{nodes}\n}}"
+    cib = CASES["a random delay"].make_cib(shell)
+    report = audit(shell, cib, corosync_options=votes.parse_conf(conf, "corosync.conf"))
+    assert report.fatal_nodes == fatal and "We assumed one vote" not in repr(report)
+
+
+def test_a_node_that_still_joins_is_not_in_standby(shell):
+    cib = CASES["sound, with a status"].make_cib(shell)
+    cib.find("status/node_state[@uname='oak']").set("join", "down")
+    assert "standby" not in [finding.kind for finding in audit(shell, cib).findings]
+
+
+@pytest.mark.parametrize(
+    "right, wrong, message",
     [
-        ([], 0, ""),
-        ([ban("a", "ash"), ban("b", "elm")], 1, "oak"),
-        ([device("pcmk_host_map", "ash:1;oak:3")], 1, "elm"),
+        ('score="50"', 'score="hunter2"', "the rsc_location home in line {line} is not valid"),
+        ('rsc="Web"', 'rsc="Wbe"', "the rsc_location home in line {line} names Wbe"),
+        ('id="home"', 'id="Web"', "the rsc_location Web in line {line} has the id of another"),
     ],
 )
-def test_the_command_says_first_whether_all_survives(shell, tmp_path, changes, status, fatal):
-    (tmp_path / "cib.xml").write_bytes(etree.tostring(planted(*changes)))
-    command = [sys.executable, "-m", "halab", "audit", tmp_path / "cib.xml"]
-    done = subprocess.run(command, capture_output=True, text=True)
-    first = done.stdout.splitlines()[0]
-    assert done.returncode == status
-    assert first.endswith(f"survives the loss of {fatal or 'each node'}.")
-    data = json.loads(subprocess.run([*command, "--json"], capture_output=True).stdout)
-    assert (data["survives"], data["verdict"]) == (not fatal, first)
+def test_a_refusal_names_the_line_and_the_id(shell, right, wrong, message):
+    xml = etree.tostring(CASES["sound"].make_cib(shell), pretty_print=True).decode()
+    text = "[root@ash ~]# cibadmin --query\n" + xml.replace(right, wrong)
+    line = text[: text.index("<rsc_location")].count("\n") + 1
+    with pytest.raises(UsageError, match=message.format(line=line)) as refusal:
+        audit(shell, saved_cib.parse(text.encode(), "cib.xml"))
+    assert "hunter2" not in str(refusal.value)
+
+
+def test_crmsh_runs_nothing_from_its_input_and_names_a_bad_line(shell):
+    text = SOUND + 'primitive Odd "x;touch /tmp/ran"\nprimitive Bad'
+    with pytest.raises(UsageError, match="line 8 of saved"):
+        crm_text.convert(shell, crm_text.split_statements(text, "saved", 9))
+    audit(shell, crm_text.split_statements(text.rpartition("\n")[0], "saved", 9))
+    assert not shell.run("test -e /tmp/ran").ok
+
+
+def test_a_name_cannot_forge_a_line(shell):
+    cib = CASES["a list lacks a node"].make_cib(shell)
+    cib.find(".//node[@uname='oak']").set("uname", "oak\nNo findings.\x9b")
+    text = repr(audit(shell, cib))
+    assert "No findings." not in text.splitlines() and "\x9b" not in text
+
+
+@pytest.mark.parametrize(
+    "name, status, first_line",
+    [
+        ("a forgotten ban", 0, "Every service runs, and survives the loss of each node."),
+        ("two bans", 1, "Not everything survives the loss of ash."),
+        ("a list lacks a node", 1, "No device can fence oak."),
+    ],
+)
+def test_the_text_the_json_and_the_exit_code_agree(shell, tmp_path, name, status, first_line):
+    (tmp_path / "cib.xml.gz").write_bytes(
+        gzip.compress(etree.tostring(CASES[name].make_cib(shell)))
+    )
+    command = [sys.executable, "-m", "halab", "audit"]
+    done = subprocess.run([*command, tmp_path / "cib.xml.gz"], capture_output=True, text=True)
+    assert (done.returncode, done.stdout.splitlines()[0]) == (status, first_line)
+    piped = CASES[name].text.encode()
+    done = subprocess.run([*command, "--json", "-"], input=piped, capture_output=True)
+    data = json.loads(done.stdout)
+    assert (done.returncode, data["survives"], data["verdict"]) == (status, not status, first_line)

@@ -1,14 +1,14 @@
 """Chapter 16 with a node's own crm, pcs and scheduler. The tests share one lab."""
 
-from dataclasses import replace
-
 import pytest
 from lxml import etree
 
+from halab.audit.simulation import simulate
+from halab.audit.table import Row, tabulate_losses
 from halab.core.errors import StudentError
 from halab.course import exercises
 from halab.desk._node_cells import wrap_for_shadow_cib
-from halab.our_checks.ch16_placement import chapter_16, grading, losses
+from halab.our_checks.ch16_placement import chapter_16, grading
 from halab.our_checks.ch16_placement.puzzles import AUDIT, PUZZLES
 from tests.live.livelab import labs
 from tests.mutants.placement import ANSWERS
@@ -108,9 +108,9 @@ def test_what_if_shows_each_effect_and_neither_shows_nor_leaves_a_password(live,
     </primitive>"""
     cib.find(".//resources").append(etree.fromstring(secret))
     etree.SubElement(cib.find(".//constraints"), "rsc_order", id="c", first="Mail", then="AppClone")
-    found = live.within(lambda: replace(losses.losses(live.lab[1], cib), before=None))  # for pickle
+    found = live.within(lambda: tabulate_losses(live.lab[1], cib))
     restarts = ["App on elm", "App on oak"]
-    assert found.rows[0] == ("ash", "ash", ["ash"], ["Mail: ash → elm"], restarts, [])
+    assert found.rows[0] == Row("ash", "ash", ["ash"], ["Mail: ash → elm"], restarts, [])
     assert "hunter2" not in f"{found!r}{found._repr_html_()}"
     search = "grep -rl 'hunter[2]' /tmp /var/lib/pacemaker /var/log /root /dev/shm"
     assert live.within(lambda: live.lab[1].run(search).stdout) == ""
@@ -119,7 +119,7 @@ def test_what_if_shows_each_effect_and_neither_shows_nor_leaves_a_password(live,
 def what_if(live, cib, options):
     for name, value in options.items():
         etree.SubElement(cib.find(".//crm_config/*"), "nvpair", id=name, name=name, value=value)
-    return live.within(lambda: replace(losses.losses(live.lab[1], cib), before=None))  # for pickle
+    return live.within(lambda: tabulate_losses(live.lab[1], cib))
 
 
 @pytest.mark.parametrize(
@@ -149,13 +149,14 @@ def test_what_if_comes_to_rest_with_a_device_that_unfences(live):
     <nvpair id="b" name="provides" value="unfencing"/></meta_attributes></primitive>"""
     cib.find(".//resources").append(etree.fromstring(device))
     cib.find("status").clear()
-    *_, fenced, moves, restarts, down = what_if(live, cib, {}).rows[0]
-    assert (fenced, moves[0], restarts, down) == (["ash"], "Mail: ash → elm", [], [])
+    row = what_if(live, cib, {}).rows[0]
+    assert (row.fenced, row.moves[0]) == (["ash"], "Mail: ash → elm")
+    assert row.restarts == row.stays_down == []
 
 
 def test_what_if_comes_to_rest_after_an_agent_was_replaced(live):
     def started():  # as text, because pickle cannot carry lxml's elements out of the lab host
-        return etree.tostring(losses.simulate(live.lab[1], PUZZLES["ranking"].cib()).cib)
+        return etree.tostring(simulate(live.lab[1], PUZZLES["ranking"].cib()).cib)
 
     cib = etree.fromstring(live.within(started))
     cib.find(".//primitive").set("provider", "heartbeat")
@@ -164,9 +165,9 @@ def test_what_if_comes_to_rest_after_an_agent_was_replaced(live):
 
 def test_the_audit_has_a_weakness_that_one_constraint_causes(live):
     cib = AUDIT.cib()
-    assert [row[-1] for row in what_if(live, cib, {}).rows] == [[], [], ["Db", "Web"]]
+    assert [row.stays_down for row in what_if(live, cib, {}).rows] == [[], [], ["Db", "Web"]]
     cib.find(".//constraints").remove(cib.find(".//*[@id='cli-ban-Files-on-elm']"))
-    assert [row[-1] for row in what_if(live, cib, {}).rows] == [[], [], []]
+    assert [row.stays_down for row in what_if(live, cib, {}).rows] == [[], [], []]
 
 
 def test_the_commands_for_real_servers_show_the_move(live):
