@@ -148,6 +148,9 @@ def _simulate_loss(shell: Shell, cluster: StartingPoint, votes: Votes, node: str
     keeps_quorum = node not in cluster.members or votes.has_quorum(survivors)
     if node in cluster.members:
         cib = deepcopy(before.cib)
+        ids = {member.get("name"): member.get("id", "") for member in cluster.machines}
+        if cib.get("dc-uuid") == ids[node]:  # the others elect a new DC
+            cib.set("dc-uuid", ids[survivors[0]])
         options = f"--node-fail {shlex.quote(node)}" + ("" if keeps_quorum else " --quorum false")
     else:  # `--node-fail` does nothing to a remote node. Its connection fails, and starts nowhere.
         cib, options = scheduler.only_on(before.cib, node, ""), ""

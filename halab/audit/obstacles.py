@@ -21,6 +21,8 @@ KINDS = (
     *("no device", "failure", "forgotten move", "node state", "setting", "health"),
     *("promotion score", "quorum", "ticket", "location", "capacity", "opt-in", "dependency"),
 )
+#: Results of an operation (Pacemaker Explained, OCF return codes).
+SUCCESS, NOT_RUNNING, PROMOTED, PENDING = "0", "7", "8", "193"
 FAIL_COUNT = re.compile(r"(?:fail-count|last-failure)-([^#:]+).*")
 #: A meta attribute -> its values, in lower case, that hold a resource back.
 RESTRICTIVE_VALUES = {
@@ -150,6 +152,7 @@ def _list_node_states(cluster: StartingPoint, cib: Element, lost: str) -> Iterat
 def _bring_online(cib: Element, node: str) -> None:
     for state in configuration.select(cib, "status/node_state[@uname=$node]", node=node):
         state.attrib.update(effective.ONLINE)
+        del state[:]  # a node comes back without its history
 
 
 def _list_failures(cluster: StartingPoint, cib: Element) -> Iterator[Obstacle]:
@@ -162,9 +165,7 @@ def _list_failures(cluster: StartingPoint, cib: Element) -> Iterator[Obstacle]:
                 traces[counted[1]].append(pair)
         for history in state.iterfind(".//lrm_resource"):
             for operation in history.iterfind("lrm_rsc_op"):
-                # A probe that finds a resource running is recorded like a failure.
-                has_failed = operation.get("rc-code") not in ("0", "8")
-                if "_last_failure_" in operation.get("id", "") and has_failed:
+                if _has_failed(operation):
                     traces[name_of(history)].append(history)
                     operations[name_of(history)] = operation.get("operation", "")
         for resource, elements in traces.items():
@@ -177,6 +178,13 @@ def _list_failures(cluster: StartingPoint, cib: Element) -> Iterator[Obstacle]:
                 frozenset([resource]),
                 tuple(elements),
             )
+
+
+def _has_failed(operation: Element) -> bool:
+    """Tell whether an entry of the history is a failure. A probe may find any state."""
+    code = operation.get("rc-code")
+    is_probe = operation.get("operation") == "monitor" and operation.get("interval") == "0"
+    return code not in (SUCCESS, PROMOTED, PENDING) and not (is_probe and code == NOT_RUNNING)
 
 
 def _list_promotion_scores(cluster: StartingPoint, cib: Element, lost: str) -> Iterator[Obstacle]:

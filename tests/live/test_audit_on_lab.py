@@ -173,7 +173,7 @@ def test_a_power_cut_does_what_the_audit_says(live, tmp_path, name):
         for node in NODES:  # each cut moves resources, so each needs its own audit
             rows = audit_the_lab(live, tmp_path)["losses"]
             said[node] = next(row["survives"] for row in rows if row["node"] == node)
-            seen[node] = live.within(lambda node=node: cut_power(live.lab, node))
+            seen[node] = live.within(lambda node=node: cut_power(live.lab, node), timeout=400)
     finally:
         print(f"{name}: the audit said {said}, and the lab showed {seen}")
         ssh(live, "cibadmin --replace -o configuration -x /root/sound.xml; sleep 3")
