@@ -121,7 +121,8 @@ def _list_followers(cib: Element) -> list[Follower]:
         for resource, primitive in candidates.items():
             own = [tie for tie in ties if named[tie] & configuration.list_ids(resource)]
             links = [tie for tie in own if tie in of_clone]
-            if _belongs_to_primary(resource, links, is_followed, is_alone=not own):
+            is_alone = not own and len(candidates) == 1
+            if _belongs_to_primary(resource, links, is_followed, is_alone):
                 followers.append(Follower(primitive, clone, links))
     return followers
 
@@ -131,8 +132,8 @@ def _belongs_to_primary(
 ) -> bool:
     """Tell whether a resource with an address or a file system is meant for a clone's primary.
 
-    `is_followed` says that the clone has a follower already, and `is_alone` that no constraint
-    ties the resource to any other.
+    `is_followed` says that the clone has a follower already, and `is_alone` that the resource is
+    the cluster's only address, and tied to nothing.
     """
     colocations = [link for link in links if link.tag == "rsc_colocation"]
     for colocation in colocations:

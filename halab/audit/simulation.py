@@ -27,7 +27,8 @@ BORDER = "<!-- next document -->"
 #: crm_mon reports the result, because the XML of crm_simulate 3.0.0 ends after an injected event.
 SCRIPT = """set -e; ulimit -c 0; folder=$(mktemp -d); cd $folder
 trap 'rm -rf $folder' EXIT; trap 'exit 1' HUP PIPE TERM
-export CIB_file=cib.xml CIB_shadow_dir=$folder TMPDIR=$folder TZ=UTC; cat > cib.xml
+export CIB_file=cib.xml CIB_shadow_dir=$folder TMPDIR=$folder TZ=UTC LC_ALL=C.UTF-8
+cat > cib.xml
 ({change}) >&2
 timeout {limit} {simulate} --save-graph graph.xml --quiet >&2
 {status}

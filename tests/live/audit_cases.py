@@ -105,7 +105,6 @@ OPT_IN = "property symmetric-cluster=false\nlocation anywhere Power rule 0: defi
 MAIL = f"primitive Mail ocf:pacemaker:Dummy {MONITOR}\n"
 FAILED = "fail-count-Power#start_0=INFINITY"
 
-# fmt: off
 CASES = {
     "sound": Case(SOUND),
     "sound, with a status": Case(SOUND, status=unchanged),
@@ -113,138 +112,223 @@ CASES = {
     "fencing is off": Case(SOUND + OFF, "fencing-off", ALL),
     "fencing is off, without a device": Case(TRIO + WEB + OFF, "fencing-off", ALL, "First give"),
     "fencing is off by its new name": Case(
-        SOUND + "property fencing-enabled=false", "fencing-off", ALL, "fencing-enabled=true"),
+        SOUND + "property fencing-enabled=false", "fencing-off", ALL, "fencing-enabled=true"
+    ),
     "fencing is on, without a device": Case(
-        TRIO + WEB, "unfenceable runs-nowhere", ALL, "pacemaker starts nothing"),
+        TRIO + WEB, "unfenceable runs-nowhere", ALL, "pacemaker starts nothing"
+    ),
     "a list lacks a node": Case(
-        TRIO + WEB + device(hosts="ASH,elm"), "unfenceable", "oak", "list or map of Power"),
+        TRIO + WEB + device(hosts="ASH,elm"), "unfenceable", "oak", "list or map of Power"
+    ),
     "the device knows its nodes": Case(TRIO + WEB + device("pcmk_host_check=status", "x")),
     "the device is stopped": Case(
-        TRIO + WEB + device("meta target-role=Stopped"), "unfenceable", ALL, "target-role=Stopped"),
+        TRIO + WEB + device("meta target-role=Stopped"), "unfenceable", ALL, "target-role=Stopped"
+    ),
     "the device is banned from the survivors": Case(
-        SOUND + ban("Power", "elm", "oak"), "unfenceable", "ash", "not-elm bans Power from elm"),
+        SOUND + ban("Power", "elm", "oak"), "unfenceable", "ash", "not-elm bans Power from elm"
+    ),
     "the device has failed to start": Case(
-        SOUND, "unfenceable", "ash", "Power has failed on elm", "failure",
-        reports(elm=FAILED, oak=FAILED)),
+        SOUND,
+        "unfenceable",
+        "ash",
+        "Power has failed on elm",
+        "failure",
+        reports(elm=FAILED, oak=FAILED),
+    ),
     "a node in standby can fence": Case(
         on_nodes(TRIO, "attributes standby=on", "oak") + WEB + device() + ban("Power", "elm"),
-        remarks="standby"),
-    "a broken level by name": Case(SOUND + LEVEL.format("oak:"), "unfenceable", "oak", "no device Gone"),
-    "a broken level by pattern": Case(SOUND + LEVEL.format("pattern:^[eo]"), "unfenceable", "elm oak"),
+        remarks="standby",
+    ),
+    "a broken level by name": Case(
+        SOUND + LEVEL.format("oak:"), "unfenceable", "oak", "no device Gone"
+    ),
+    "a broken level by pattern": Case(
+        SOUND + LEVEL.format("pattern:^[eo]"), "unfenceable", "elm oak"
+    ),
     "a broken level by attribute": Case(
         on_nodes(TRIO, "attributes rack=1", "elm") + WEB + device() + LEVEL.format("attr:rack=1"),
-        "unfenceable", "elm"),
+        "unfenceable",
+        "elm",
+    ),
     "kdump alone": Case(TRIO + WEB + KDUMP, "unfenceable", ALL, "crashed kernel"),
     "kdump, then power": Case(SOUND + KDUMP + "fencing_topology pattern:.* Dump Power"),
     "a watchdog alone": Case(TRIO + WEB + SBD),
     "a watchdog without its timeout": Case(
-        TRIO + WEB + "property have-watchdog=true", "unfenceable", ALL, "stonith-watchdog-timeout"),
+        TRIO + WEB + "property have-watchdog=true", "unfenceable", ALL, "stonith-watchdog-timeout"
+    ),
     "a watchdog whose list omits a node": Case(
-        TRIO + WEB + SBD + WATCHDOG, "unfenceable", "ash", "device watchdog leaves it out"),
+        TRIO + WEB + SBD + WATCHDOG, "unfenceable", "ash", "device watchdog leaves it out"
+    ),
     "a watchdog alone on a pair": Case(PAIR + WEB + SBD, "unfenceable", "ash elm", "in a pair"),
     # A pair
     "no delay": Case(PAIR + WEB + device(), "fence-race", shows="pcmk_delay_base ash:10s"),
     "no delay, before 2.1.2": Case(
-        PAIR + WEB + device() + "property dc-version=2.0.5-ba59be7122", "fence-race",
-        shows="pcmk_delay_max=30s"),
+        PAIR + WEB + device() + "property dc-version=2.0.5-ba59be7122",
+        "fence-race",
+        shows="pcmk_delay_max=30s",
+    ),
     "equal delays": Case(PAIR + WEB + device("pcmk_delay_base=5s"), "fence-race", shows="the same"),
     "one delay": Case(PAIR + WEB + device("pcmk_delay_base=ash:5s")),
     "a random delay": Case(PAIR + WEB + device("pcmk_delay_max=15s")),
     "a delay by priority, without priorities": Case(
-        PAIR + WEB + device() + "property priority-fencing-delay=15s", "fence-race",
-        shows="priorities are equal"),
+        PAIR + WEB + device() + "property priority-fencing-delay=15s",
+        "fence-race",
+        shows="priorities are equal",
+    ),
     "a delay by priority": Case(
-        PAIR + WEB + device() + "property priority-fencing-delay=15s\nrsc_defaults priority=1\n"
-        + MAIL + "colocation both inf: Mail Web"),
+        PAIR
+        + WEB
+        + device()
+        + "property priority-fencing-delay=15s\nrsc_defaults priority=1\n"
+        + MAIL
+        + "colocation both inf: Mail Web"
+    ),
     "a pair ignores quorum": Case(
         PAIR + WEB + device("pcmk_delay_max=15s") + "property no-quorum-policy=ignore",
-        remarks="quorum-ignored"),
+        remarks="quorum-ignored",
+    ),
     "three ignore quorum": Case(SOUND + "property no-quorum-policy=ignore", "quorum-ignored"),
     # The causes of outages
     "two bans": Case(SOUND + ban("Web", "elm", "oak"), "stays-down", "ash", "bans Web from oak"),
     "three bans": Case(SOUND + ban("Web", *ALL.split()), "runs-nowhere", shows="Down now: Web."),
-    "a forgotten ban": Case(
-        SOUND + "location cli-ban-Web Web -inf: oak", remarks="forgotten-move"),
+    "a forgotten ban": Case(SOUND + "location cli-ban-Web Web -inf: oak", remarks="forgotten-move"),
     "a forgotten ban on what it needs": Case(
         SOUND + MAIL + ban("Web", "elm") + "colocation both inf: Web Mail\n"
-        "location cli-ban-Mail Mail -inf: oak", "stays-down", "ash", "delete cli-ban-Mail",
-        "forgotten-move"),
+        "location cli-ban-Mail Mail -inf: oak",
+        "stays-down",
+        "ash",
+        "delete cli-ban-Mail",
+        "forgotten-move",
+    ),
     "a spare is in standby": Case(
-        on_nodes(TRIO, "attributes standby=on", "elm", "oak") + WEB + device(), "stays-down", "ash",
-        "elm is in standby", "standby"),
+        on_nodes(TRIO, "attributes standby=on", "elm", "oak") + WEB + device(),
+        "stays-down",
+        "ash",
+        "elm is in standby",
+        "standby",
+    ),
     "a node is offline": Case(
-        SOUND, "stays-down", "ash elm", "have no quorum", "node-offline", offline),
+        SOUND, "stays-down", "ash elm", "have no quorum", "node-offline", offline
+    ),
     "a spare is unhealthy": Case(
         on_nodes(TRIO, 'attributes "#health-disk"=red', "elm", "oak") + WEB + SBD + HEALTH,
-        "stays-down", "ash", "#health-disk of elm is red"),
+        "stays-down",
+        "ash",
+        "#health-disk of elm is red",
+    ),
     "no capacity": Case(CAPACITY + HEAVY + device(), "stays-down", "ash", "capacity left (cpu)"),
     "an opt-in cluster": Case(SOUND + OPT_IN, "stays-down", "ash", "symmetric-cluster is false"),
     "two that exclude each other": Case(
         PAIR + WEB + device("pcmk_delay_max=9") + MAIL + "colocation apart -inf: Mail Web",
-        "stays-down", "ash elm", "constraint apart"),
+        "stays-down",
+        "ash elm",
+        "constraint apart",
+    ),
     "failures on the spares": Case(
-        SOUND, "stays-down", "ash", "Web has failed on elm", "failure",
-        reports(elm="fail-count-Web#start_0=INFINITY", oak="fail-count-Web#start_0=INFINITY")),
+        SOUND,
+        "stays-down",
+        "ash",
+        "Web has failed on elm",
+        "failure",
+        reports(elm="fail-count-Web#start_0=INFINITY", oak="fail-count-Web#start_0=INFINITY"),
+    ),
     "unmanaged": Case(
-        SOUND.replace("hunter2 op", "hunter2 meta is-managed=false op", 1), "runs-nowhere unmanaged",
-        shows="is-managed=false"),
+        SOUND.replace("hunter2 op", "hunter2 meta is-managed=false op", 1),
+        "runs-nowhere unmanaged",
+        shows="is-managed=false",
+    ),
     "maintenance": Case(
-        SOUND + "property maintenance-mode=true", "runs-nowhere maintenance-mode", ALL),
+        SOUND + "property maintenance-mode=true", "runs-nowhere maintenance-mode", ALL
+    ),
     "a node in maintenance": Case(
-        SOUND, "stays-down node-maintenance", "ash", "ash is in maintenance",
-        status=reports(ash="maintenance=true")),
+        on_nodes(TRIO, "attributes maintenance=on", "oak") + WEB + device(), "node-maintenance"
+    ),
     # Attributes of agents
     "a rule on pingd": Case(SOUND + PING + NEEDS_PING, shows="meets the rules on pingd"),
     "a rule on pingd, which nothing sets": Case(
-        SOUND + PING.replace("=gw", "=gw name=gateway") + NEEDS_PING, "runs-nowhere",
-        shows="pingd is not set"),
+        SOUND + PING.replace("=gw", "=gw name=gateway") + NEEDS_PING,
+        "runs-nowhere",
+        shows="pingd is not set",
+    ),
     "only one node reaches the gateway": Case(
         on_nodes(TRIO, "attributes pingd=1", "ash") + WEB + device() + PING + NEEDS_PING,
-        "stays-down", "ash", "pingd is 0 on elm and oak", status=reports(elm="pingd=0", oak="pingd=0")),
+        "stays-down",
+        "ash",
+        "pingd is 0 on elm and oak",
+        status=reports(elm="pingd=0", oak="pingd=0"),
+    ),
     # Roles
     "a primary and its address": Case(DATABASE + FOLLOWS, shows="assumed promotion scores"),
     "an address for readers": Case(DATABASE + "colocation reads inf: Vip DbClone:Unpromoted"),
     "no primary": Case(
-        DATABASE + FOLLOWS, "runs-nowhere", shows="Db has no promotion score", status=unchanged),
+        DATABASE + FOLLOWS, "runs-nowhere", shows="Db has no promotion score", status=unchanged
+    ),
     "no replica can be promoted": Case(
-        DATABASE.replace(TRIO, SCORES) + FOLLOWS, "stays-down", "ash", "(master-Db) is -INFINITY",
-        status=reports(elm="master-Db=-INFINITY", oak="master-Db=-INFINITY")),
+        DATABASE.replace(TRIO, SCORES) + FOLLOWS,
+        "stays-down",
+        "ash",
+        "(master-Db) is -INFINITY",
+        status=reports(elm="master-Db=-INFINITY", oak="master-Db=-INFINITY"),
+    ),
     "DRBD has left its ban": Case(
         DATABASE + FOLLOWS + "location drbd-fence-by-handler-r0 DbClone rule $role=Promoted "
-        "-inf: #uname ne ash", "stays-down", "ash", "Never just delete it"),
+        "-inf: #uname ne ash",
+        "stays-down",
+        "ash",
+        "Never just delete it",
+    ),
     "an order without a colocation": Case(
         DATABASE + "order after Mandatory: DbClone:promote Vip:start\nlocation at Vip 50: oak\n"
-        "location primary DbClone role=Promoted 50: oak", "not-with-primary", None, "order (after)"),
+        "location primary DbClone role=Promoted 50: oak",
+        "not-with-primary",
+        None,
+        "order (after)",
+    ),
     "a colocation without the role": Case(
-        DATABASE + "colocation near inf: Vip DbClone", "not-with-primary", None, "colocation near"),
+        DATABASE + "colocation near inf: Vip DbClone", "not-with-primary", None, "colocation near"
+    ),
     "a role on the address": Case(
         DATABASE + "colocation near inf: Vip:Promoted DbClone:Promoted",
-        "role-without-roles not-with-primary", None, "says Promoted of Vip"),
+        "role-without-roles not-with-primary",
+        None,
+        "says Promoted of Vip",
+    ),
     "a clone that is not promotable": Case(
-        SOUND + DB.replace(" meta promotable=true", ""), "not-promotable", shows="DbClone is not"),
+        SOUND + DB.replace(" meta promotable=true", ""), "not-promotable", shows="DbClone is not"
+    ),
     "an agent with roles, and no clone": Case(SOUND + DB.partition("clone")[0], "not-promotable"),
     "no monitor for the primary": Case(
-        DATABASE.replace(ROLES, MONITOR) + FOLLOWS, "no-promoted-monitor", shows="Db:Promoted"),
+        DATABASE.replace(ROLES, MONITOR) + FOLLOWS, "no-promoted-monitor", shows="Db:Promoted"
+    ),
     # Agents
     "a misspelt parameter": Case(
-        SOUND + VIP.replace("ip=", "cidr_netmsk=24 ip="), "unknown-parameter", shows="cidr_netmask"),
+        SOUND + VIP.replace("ip=", "cidr_netmsk=24 ip="), "unknown-parameter", shows="cidr_netmask"
+    ),
     "a missing parameter": Case(SOUND + VIP.replace("ip=", "nic="), "missing-parameter"),
     "an agent that the image lacks": Case(
-        SOUND + "primitive App ocf:acme:app params any=1", remarks="no-monitor"),
+        SOUND + "primitive App ocf:acme:app params any=1", remarks="no-monitor"
+    ),
     "no monitor": Case(SOUND + MAIL.replace(MONITOR, ""), "no-monitor"),
     "a disabled monitor": Case(
-        SOUND + MAIL.replace("30s", "30s enabled=false"), "no-monitor", shows="interval=32s"),
+        SOUND + MAIL.replace("30s", "30s enabled=false"), "no-monitor", shows="interval=32s"
+    ),
     "a device without a monitor": Case(
-        TRIO + WEB + device().replace(MONITOR, ""), remarks="no-monitor", shows="pcs stonith update"),
+        TRIO + WEB + device().replace(MONITOR, ""), remarks="no-monitor", shows="pcs stonith update"
+    ),
     # What the audit cannot judge
     "a missing ticket hides nothing": Case(
-        SOUND + MAIL + "rsc_ticket site shop: Mail\n" + ban("Web", *ALL.split()), "runs-nowhere",
-        shows="Down now: Web. Not judged: Mail, because", is_judged=False),
+        SOUND + MAIL + "rsc_ticket site shop: Mail\n" + ban("Web", *ALL.split()),
+        "runs-nowhere",
+        shows="Down now: Web. Not judged: Mail, because",
+        is_judged=False,
+    ),
     "a stopped service": Case(
-        SOUND + MAIL.replace("op ", "meta target-role=Stopped op "), shows="Not judged: Mail",
-        is_judged=False),
+        SOUND + MAIL.replace("op ", "meta target-role=Stopped op "),
+        shows="Not judged: Mail",
+        is_judged=False,
+    ),
     "a service that has yet to start": Case(
-        SOUND, shows="Not judged: Web, which did not run", status=not_started, is_judged=False),
+        SOUND, shows="Not judged: Web, which did not run", status=not_started, is_judged=False
+    ),
     "no service": Case(TRIO + device(), shows="has no service", is_judged=False),
 }
-# fmt: on

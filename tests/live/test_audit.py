@@ -1,4 +1,4 @@
-"""`halab audit` finds each mistake that is planted in a sound CIB, and no other. It needs no lab."""
+"""`halab audit` finds each mistake that is planted in a sound CIB, and no other, without a lab."""
 
 import gzip
 import json

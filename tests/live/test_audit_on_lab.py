@@ -1,4 +1,4 @@
-"""A lab confirms the audit: its repairs work in crmsh and pcs, and power cuts match its verdicts."""
+"""A lab confirms the audit: its repairs work in crmsh and pcs, and power cuts agree with it."""
 
 import json
 from contextlib import closing, suppress
@@ -160,10 +160,8 @@ def cut_power(lab, name):
 def test_a_power_cut_does_what_the_audit_says(live, tmp_path, name):
     statements, is_broken = CLUSTERS[name]
     # A fenced node must stay off. Otherwise it could come back, and run the service again itself.
-    ssh(
-        live,
-        "crm configure property stonith-action=off; cibadmin --query -o configuration > /root/sound.xml",
-    )
+    ssh(live, "crm configure property stonith-action=off")
+    ssh(live, "cibadmin --query -o configuration > /root/sound.xml")
     ssh(
         live,
         f"crm --force configure <<'END'\n{statements}\ncommit\nEND\nsleep 3; crm_resource --wait",

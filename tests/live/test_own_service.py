@@ -172,9 +172,7 @@ def test_a_replica_whose_start_hangs_fails_and_no_daemon_is_restarted(redis):
 
 def test_writes_that_no_replica_has_are_counted_as_lost(redis):
     # Replication lags, as over a slow link: the primary's data does not reach the replicas.
-    chain = "chain out { type filter hook output priority 0;"
-    rule = f"ip saddr != {services.REDIS} oifname != lo tcp sport 6379 drop;"
-    make = f"nft 'table inet lag {{ {chain} {rule} }}; }}'"
-    with mistake(redis, make, "nft delete table inet lag || true"):
+    rule = "priority 100 from $(hostname -I | cut -d' ' -f1) ipproto tcp sport 6379 blackhole"
+    with mistake(redis, f"ip rule add {rule}", "ip rule del priority 100 || true"):
         done = drill(redis, "power-cut", "--command", services.WRITE, *VERIFY)
     assert done.status == 1 and "acknowledged writes, the first one with N=" in done.stdout

@@ -1,4 +1,4 @@
-"""The rules of the audit that need no scheduler: votes, versions, the search for a cure, the report."""
+"""The audit's rules that need no scheduler: votes, versions, the search for a cure, the report."""
 
 import random
 from pathlib import Path
