@@ -49,7 +49,8 @@ def assume_rules_are_met(cib: Element) -> list[str]:
     assumed = set()
     for rule in cib.iterfind("configuration/constraints/rsc_location/rule"):
         if _is_set_by_agent(cib, rule.get("score-attribute", "#")):
-            assumed.add(rule.attrib.pop("score-attribute", ""))
+            assumed.add(rule.get("score-attribute", ""))
+            del rule.attrib["score-attribute"]
             rule.set("score", "0")
         is_ban = parse_score(rule.get("score")) < 0
         for expression in rule.iter("expression"):

@@ -101,6 +101,6 @@ def convert(shell: Shell, text: CrmText) -> Element:
     cib = pacemaker.parse(result.stdout[result.stdout.find("<cib") :], "cib")
     if cib.find("status") is None:
         etree.SubElement(cib, "status")
-    for element in cib.iter():
-        element.sourceline = 0  # the user's file has other lines
+    for element in cib.iter():  # the user's file has other lines
+        element.sourceline = 0  # type: ignore[assignment]
     return cib

@@ -107,7 +107,7 @@ def _list_followers(cib: Element) -> list[Follower]:
         cib, "configuration/constraints/*[self::rsc_colocation or self::rsc_order]"
     )
     named = {tie: configuration.list_named_ids(tie) for tie in ties}
-    candidates = {}  # resource -> its first address or file system
+    candidates: dict[Element, Element] = {}  # resource -> its first address or file system
     for resource in resources:
         if resource.tag in ("primitive", "group") and not _is_placed_by_attribute(cib, resource):
             for primitive in resource.iter("primitive"):

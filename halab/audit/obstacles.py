@@ -151,7 +151,7 @@ def _list_node_states(cluster: StartingPoint, cib: Element, lost: str) -> Iterat
 
 def _bring_online(cib: Element, node: str) -> None:
     for state in configuration.select(cib, "status/node_state[@uname=$node]", node=node):
-        state.attrib.update(effective.ONLINE)
+        state.attrib.update(list(effective.ONLINE.items()))
         del state[:]  # a node comes back without its history
 
 

@@ -153,13 +153,11 @@ def _cut_out(text: str, tag: str) -> str:
 
     A support file has the CIB several times, so we prefer the first one that has a status.
     """
-    elements = []
-    for section in re.finditer(rf"(?s)<{tag}[\s>/].*?(</{tag}>|\Z)", text):
-        if "<node_state" in section[0] or not elements:
-            elements.append("\n" * text.count("\n", 0, section.start()) + section[0])
-        if "<node_state" in section[0]:
-            break
-    return elements[-1] if elements else ""
+    sections = list(re.finditer(rf"(?s)<{tag}[\s>/].*?(</{tag}>|\Z)", text))
+    if not sections:
+        return ""
+    chosen = next((section for section in sections if "<node_state" in section[0]), sections[0])
+    return "\n" * text.count("\n", 0, chosen.start()) + chosen[0]
 
 
 def _parse_xml(xml: str, name: str) -> Element:

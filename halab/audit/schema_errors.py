@@ -31,10 +31,10 @@ def locate_mistake(shell: Shell, cib: Element) -> str:
     etree.indent(indented)
     xml = etree.tostring(indented)
     messages = shell.run("crm_simulate --xml-pipe --quiet", input=xml).stderr
-    lines = [element.sourceline for element in etree.fromstring(xml).iter()]
+    lines = [str(element.sourceline) for element in etree.fromstring(xml).iter()]
     by_line = dict(zip(lines, cib.iter(), strict=True))
-    if (invalid := INVALID_ELEMENT.search(messages)) and int(invalid[1]) in by_line:
-        return f"{_describe(by_line[int(invalid[1])])} is not valid"
+    if (invalid := INVALID_ELEMENT.search(messages)) and invalid[1] in by_line:
+        return f"{_describe(by_line[invalid[1]])} is not valid"
     for missing in UNKNOWN_ID.findall(messages):
         references = "configuration//*[@*[name() != 'value'] = $id]"
         if missing not in ids and (elements := configuration.select(cib, references, id=missing)):
