@@ -3,6 +3,8 @@
 Both assumptions are written as location rules, so the scheduler still weighs everything else.
 """
 
+import re
+
 from lxml import etree
 
 from halab.audit import configuration
@@ -16,7 +18,10 @@ DEFAULT_ATTRIBUTES = {
     "pingd": "pingd",
     "ethmonitor": "ethmonitor-{interface}",
     "attribute": "opa-{id}",
+    "ifspeed": "ifspeed",
 }
+#: The attributes of the agents for SAP, node health, MySQL, RabbitMQ, PostgreSQL and Open vSwitch.
+VENDORS_ATTRIBUTE = re.compile(r"hana_|lpa_|runs_ers_|#health|readable$|rmq-|pgsql-|ovsmonitor-")
 
 
 def assume_promotion_scores(cib: Element) -> list[str]:
@@ -48,13 +53,13 @@ def assume_rules_are_met(cib: Element) -> list[str]:
     """Let each location rule on an agent's attribute allow every node. Returns the notes."""
     assumed = set()
     for rule in cib.iterfind("configuration/constraints/rsc_location/rule"):
-        if _is_set_by_agent(cib, rule.get("score-attribute", "#")):
+        if is_set_by_agent(cib, rule.get("score-attribute", "#")):
             assumed.add(rule.get("score-attribute", ""))
             del rule.attrib["score-attribute"]
             rule.set("score", "0")
         is_ban = parse_score(rule.get("score")) < 0
         for expression in rule.iter("expression"):
-            if _is_set_by_agent(cib, expression.get("attribute", "")):
+            if is_set_by_agent(cib, expression.get("attribute", "")):
                 assumed.add(expression.get("attribute", ""))
                 for key in ("value", "type", "value-source"):
                     expression.attrib.pop(key, "")
@@ -67,23 +72,25 @@ def assume_rules_are_met(cib: Element) -> list[str]:
     return [f"We assumed that every node meets the rules on {names}, which only a status shows."]
 
 
-def _is_set_by_agent(cib: Element, attribute: str) -> bool:
-    """Tell whether an agent of this cluster may set a node attribute.
+def is_set_by_agent(cib: Element, attribute: str) -> bool:
+    """Tell whether an agent of this cluster sets a node attribute while it runs.
 
-    So a rule on `pingd` stays as it is if no ping resource sets that very name.
+    A rule on any other attribute counts as it is, also one on `pingd` without a ping resource.
     """
-    is_built_in = attribute.startswith("#") and not attribute.startswith("#health")
     permanent = "configuration/nodes/node/instance_attributes/nvpair[@name=$name]"
-    if is_built_in or cib.xpath(permanent, name=attribute):
+    if cib.xpath(permanent, name=attribute):
         return False
-    is_of_known_kind = attribute.startswith(("ping", "ethmonitor"))
+    if VENDORS_ATTRIBUTE.match(attribute):
+        return True
     for primitive in configuration.list_primitives(cib):
+        name = primitive.get("id", "")
         parameters = configuration.get_pairs(primitive, "instance_attributes")
-        is_cloned = configuration.get_outermost(primitive).tag not in ("primitive", "group")
         if default := DEFAULT_ATTRIBUTES.get(configuration.get_agent_type(primitive)):
-            name = default.format(id=primitive.get("id"), interface=parameters.get("interface"))
-            if parameters.get("name", name) == attribute:
+            default = default.format(id=name, interface=parameters.get("interface"))
+            if parameters.get("name", default) == attribute:
                 return True
-        elif is_cloned and not is_of_known_kind:  # any other clone may report on its node
+        # Agents with roles name their attributes after the resource, as in `master-db`.
+        is_named_after_it = re.search(rf"(^|[-_]){re.escape(name)}($|[-_])", attribute)
+        if is_named_after_it and configuration.is_promotable(primitive):
             return True
     return False

@@ -22,11 +22,11 @@ MOST_CURES = 3
 class Cause:
     """Why something is down. Each of the `cures` has obstacles whose removal together would end it.
 
-    Without a cure, `excuse` says why we know none.
+    Without a cure, `fallback` takes the place of its text.
     """
 
     cures: tuple[tuple[Obstacle, ...], ...] = ()
-    excuse: str = "of something that halab could not find; `crm_simulate -Ls` shows the scores"
+    fallback: str = "of something that halab could not find; `crm_simulate -Ls` shows the scores"
 
     @property
     def obstacles(self) -> list[Obstacle]:
@@ -35,7 +35,7 @@ class Cause:
     @property
     def text(self) -> str:
         """The words that follow "because"."""
-        return ", and ".join(dict.fromkeys(item.text for item in self.obstacles)) or self.excuse
+        return ", and ".join(dict.fromkeys(item.text for item in self.obstacles)) or self.fallback
 
     @property
     def advice(self) -> str:
@@ -50,7 +50,7 @@ class Cause:
     def repair(self) -> Repair:
         """The commands for the first cure, if each of its obstacles has some."""
         steps = [obstacle.repair for obstacle in self.cures[0]] if self.cures else []
-        return sum(steps, Repair()) if all(step.crm for step in steps) else Repair()
+        return sum(dict.fromkeys(steps), Repair()) if all(step.crm for step in steps) else Repair()
 
 
 class CauseFinder:
@@ -74,7 +74,7 @@ class CauseFinder:
         """Return what keeps the scheduler from achieving any of these goals for a resource."""
         if time.monotonic() > self._deadline:
             return Cause(
-                excuse="of something that halab had no time to find; mend the others first"
+                fallback="of something that halab had no time to find; mend the others first"
             )
 
         def is_cured(lifted: list[Obstacle]) -> bool:

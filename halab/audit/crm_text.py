@@ -72,13 +72,18 @@ def split_statements(text: str, name: str, most_resources: int) -> CrmText:
     """Join the lines of each statement, and leave out comments and prompts. Raises UsageError."""
     statements: list[tuple[int, str]] = []
     is_continued = False
+    is_in_configuration = False  # in a terminal's log, other output may precede or follow it
     for number, line in enumerate(text.split("\n"), 1):
         words = line.strip().removesuffix("\\").strip()
-        if not words or (not is_continued and (words.startswith("#") or PROMPT.match(words))):
+        if not words or (words.startswith("#") and not is_continued):
             continue
-        if not is_continued and words.split()[0] in KEYWORDS:
+        if words.split()[0] in KEYWORDS and not is_continued:
             statements.append((number, words))
-        elif statements and (is_continued or line[0].isspace()):
+            is_in_configuration = True
+        elif not is_in_configuration or (PROMPT.match(words) and not is_continued):
+            is_in_configuration = False
+            continue
+        elif is_continued or line[0].isspace():
             first_line, beginning = statements.pop()
             statements.append((first_line, f"{beginning} {words}"))
         else:

@@ -55,10 +55,10 @@ class Fencer:
 
     def can_fence(self, node: str) -> bool:
         """Tell whether the remaining nodes have a way to fence a node that has lost its power."""
-        return bool(self.list_ways(node))
+        return bool(self.list_device_sets(node))
 
-    def list_ways(self, node: str) -> list[list[str]]:
-        """Return the ways in which a node may be fenced. Each has the devices that act together."""
+    def list_device_sets(self, node: str) -> list[list[str]]:
+        """Return each set of devices that may fence a node together: a level, or one device."""
         if targets := self.list_levels(node):
             # If several patterns or attributes match, the fencer takes any of them.
             chosen = [self._choose_level(levels, node) for levels in targets]
@@ -87,20 +87,48 @@ class Fencer:
             return False
         survivors = self.cluster.list_survivors(node)
         is_registered = any((name, survivor) in self.registrations for survivor in survivors)
-        return is_registered and name not in self.disabled and self.knows(name, node)
+        return is_registered and name not in self.disabled and self.has_as_target(name, node)
 
     def switches_off(self, name: str) -> bool:
         """Tell whether a device can make sure that a silent node is off."""
-        return self.devices[name].agent not in (*NEEDS_LIVE_NODE, *POWERLESS)
+        return not self.explain_powerless(name)
 
-    def knows(self, name: str, node: str) -> bool:
-        """Tell whether a device takes a node as its target. Without a list, we trust the device."""
+    def explain_powerless(self, name: str) -> str:
+        """Say why a device cannot make sure that a silent node is off; "" if it can."""
+        device = self.devices[name]
+        if device.agent in (*NEEDS_LIVE_NODE, *POWERLESS):
+            why = NEEDS_LIVE_NODE.get(device.agent, "reports success, and switches nothing off")
+            return f"{name} ({device.agent}) {why}"
+        action = "reboot" if self.options.get("stonith-action", "reboot") == "reboot" else "off"
+        if device.runs(action).lower() not in ("reboot", "off", "poweroff", "reset"):
+            return f"a parameter of {name} replaces its {action} by an action that does not fence"
+        return ""
+
+    def has_as_target(self, name: str, node: str) -> bool:
+        """Tell whether a device would switch this node. Without a list, we trust the device."""
         device = self.devices[name]
         has_list = {"pcmk_host_list", "pcmk_host_map"} & device.params.keys()
         check = device.params.get("pcmk_host_check", "static-list" if has_list else "status")
-        if check.lower() == "static-list":
-            return node.lower() in device.hosts
-        return check.lower() in ("none", "status", "dynamic-list")
+        if check.lower() not in ("static-list", "none", "status", "dynamic-list"):
+            return False
+        if check.lower() == "static-list" and node.lower() not in device.hosts:
+            return False
+        return not self.is_wired_elsewhere(name, node)
+
+    def is_wired_elsewhere(self, name: str, node: str) -> bool:
+        """Tell whether the agent's own parameters fix another machine, whatever the fencer asks."""
+        device = self.devices[name]
+        names = {machine.get("name", "").lower() for machine in self.cluster.machines}
+        keys = ("plug", "port") if device.agent.startswith("fence_") else ("hostname", "hostlist")
+        machines = {
+            entry.partition(":")[0]  # external/libvirt lists NODE:DOMAIN
+            for key in keys
+            for entry in re.findall(r"[^\s,;]+", device.params.get(key, "").lower())
+        }
+        if not machines or machines & {node.lower(), device.aliases.get(node.lower(), "").lower()}:
+            return False
+        # A machine may have another name than its node, but one machine is not several nodes.
+        return bool(machines & names) or len(names.intersection(device.hosts)) > len(machines)
 
     @property
     def has_watchdog_timeout(self) -> bool:
@@ -143,10 +171,10 @@ class Fencer:
     @cached_property
     def registrations(self) -> set[tuple[str, str]]:
         """(device, node) for each node from which a device can be used."""
-        return self.list_registrations(self.view) if self.devices else set()
+        return self.list_registrations(self.cib) if self.devices else set()
 
     @cached_property
-    def view(self) -> Element:
+    def cib(self) -> Element:
         """The CIB as the fencer sees it: only location constraints count, and no node's state.
 
         We keep the failures of the devices, since a device that cannot start will not fence either.
@@ -169,10 +197,10 @@ class Fencer:
                 scheduler.remove(history)
         return cib
 
-    def list_registrations(self, view: Element) -> set[tuple[str, str]]:
+    def list_registrations(self, cib: Element) -> set[tuple[str, str]]:
         """Ask the scheduler for each (device, node) with a score of at least 0."""
         first_scores: dict[tuple[str, str], str] = {}
-        for resource, node, score in scheduler.compute_all_scores(self.shell, view):
+        for resource, node, score in scheduler.compute_all_scores(self.shell, cib):
             # Later scores of a clone or a group depend on where its other parts went.
             first_scores.setdefault((resource_tree.strip_instance_number(resource), node), score)
         return {

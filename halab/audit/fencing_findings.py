@@ -5,7 +5,7 @@ from xml.sax.saxutils import quoteattr
 
 from halab.audit import repairs
 from halab.audit.causes import Cause, CauseFinder
-from halab.audit.fencer import NEEDS_LIVE_NODE, WATCHDOG, Fencer, list_level_devices
+from halab.audit.fencer import WATCHDOG, Fencer, list_level_devices
 from halab.audit.findings import Finding
 from halab.audit.losses import Loss
 from halab.audit.obstacles import list_obstacles
@@ -20,7 +20,7 @@ HEAD_START = 10
 
 
 @dataclass(frozen=True)
-class Gap:
+class FencingGap:
     """Why a node cannot be fenced, as a clause, and what closes that gap."""
 
     reason: str
@@ -28,11 +28,11 @@ class Gap:
     repair: Repair
 
 
-def find_gaps(fencer: Fencer, deadline: float) -> dict[str, Gap]:
+def find_gaps(fencer: Fencer, deadline: float) -> dict[str, FencingGap]:
     """Return node -> its gap, for each node that the other nodes could not fence."""
     cluster = fencer.cluster
-    obstacles = list_obstacles(cluster, fencer.view)
-    finder = CauseFinder(fencer.view, obstacles, fencer.list_registrations, deadline)
+    obstacles = list_obstacles(cluster, fencer.cib)
+    finder = CauseFinder(fencer.cib, obstacles, fencer.list_registrations, deadline)
     gaps = {}
     for machine in cluster.machines:
         node = machine.get("name", "")
@@ -40,10 +40,10 @@ def find_gaps(fencer: Fencer, deadline: float) -> dict[str, Gap]:
             continue
         causes = {}
         for name in fencer.devices:
-            if fencer.knows(name, node) and not fencer.is_offered(name, node):
+            if fencer.has_as_target(name, node) and not fencer.is_offered(name, node):
                 causes[name] = _explain_unused_device(fencer, finder, name, node)
         reason = "; ".join(_list_reasons(fencer, node, causes))
-        gaps[node] = Gap(reason, *_plan_repair(fencer, node, causes))
+        gaps[node] = FencingGap(reason, *_plan_repair(fencer, node, causes))
     return gaps
 
 
@@ -55,7 +55,7 @@ def _explain_unused_device(fencer: Fencer, finder: CauseFinder, name: str, node:
             if is_for_it and any(item.get("name") == "target-role" for item in obstacle.elements):
                 return Cause(((obstacle,),))
     if fencer.devices[name].agent == "fence_watchdog":
-        return Cause(excuse=fencer.explain_watchdog(node) or f"its id is not {WATCHDOG}")
+        return Cause(fallback=fencer.explain_watchdog(node) or f"its id is not {WATCHDOG}")
     return finder.find(name, [(name, other) for other in fencer.cluster.list_survivors(node)])
 
 
@@ -67,11 +67,12 @@ def _list_reasons(fencer: Fencer, node: str, causes: dict[str, Cause]) -> list[s
             return fencer.explain_watchdog(node)
         if name not in fencer.devices:
             return f"there is no device {name}"
-        agent = fencer.devices[name].agent
-        if not fencer.knows(name, node):
+        if fencer.is_wired_elsewhere(name, node):
+            return f"a parameter such as plug or hostname ties {name} to another machine"
+        if not fencer.has_as_target(name, node):
             return f"the host list or map of {name} does not have {node}"
-        if not fencer.switches_off(name):
-            return f"{name} ({agent}) {NEEDS_LIVE_NODE.get(agent, 'switches nothing off')}"
+        if why := fencer.explain_powerless(name):
+            return why
         if name in causes:
             return f"no remaining node can use {name}, because {causes[name].text}"
         return ""
@@ -84,9 +85,11 @@ def _list_reasons(fencer: Fencer, node: str, causes: dict[str, Cause]) -> list[s
     if reasons:
         return reasons
     devices = [name for name in fencer.devices if name != WATCHDOG]
-    reasons = [explain(name) for name in devices if fencer.knows(name, node)]
+    reasons = [explain(name) for name in devices if fencer.has_as_target(name, node)]
     if devices and not reasons:
-        reasons.append(f"it is not in the host list or map of {join_names(devices, 'or')}")
+        reasons = [explain(name) for name in devices if fencer.is_wired_elsewhere(name, node)]
+        if others := [name for name in devices if not fencer.is_wired_elsewhere(name, node)]:
+            reasons.append(f"it is not in the host list or map of {join_names(others, 'or')}")
     has_sbd = fencer.has_watchdog_timeout or parse_boolean(fencer.options.get("have-watchdog", ""))
     if has_sbd and not any(fencer.is_offered(name, node) for name in devices):
         reasons.append(fencer.explain_watchdog(node))
@@ -108,11 +111,14 @@ def _plan_repair(fencer: Fencer, node: str, causes: dict[str, Cause]) -> tuple[s
         device = repairs.make_new_id(cib, f"fence-{node}")
         advice = "Add a device with the agent and the parameters for its power switch"
         advice += ", or correct the list of the device that switches it." if real else "."
-        host_list = f"pcmk_host_list={node}"
+        parameters = [f"pcmk_host_list={node}"]
+        if len(fencer.cluster.members) == 2:  # or both nodes would fence each other at once
+            parameters.append(f"pcmk_delay_max={3 * HEAD_START}s")
+        words = " %s" * len(parameters) + " op monitor interval=60s"
         repair = repairs.make_repair(
-            "crm configure primitive %s stonith:AGENT params %s op monitor interval=60s",
-            "pcs stonith create %s AGENT %s op monitor interval=60s",
-            *(device, host_list),
+            f"crm configure primitive %s stonith:AGENT params{words}",
+            f"pcs stonith create %s AGENT{words}",
+            *(device, *parameters),
         )
         if not parse_boolean(fencer.options.get("symmetric-cluster", "true")):
             repair += repairs.allow_on(cib, device, fencer.cluster.list_survivors(node)[0])
@@ -138,30 +144,31 @@ def _add_level(cib: Element, node: str, device: str, levels: list[Element]) -> R
 
 
 def list_findings(
-    fencer: Fencer, gaps: dict[str, Gap], losses: list[Loss], saved: Element
+    fencer: Fencer, gaps: dict[str, FencingGap], losses: list[Loss], saved: Element
 ) -> list[Finding]:
     """Return the findings on fencing. `saved` is the user's CIB, whose words the repairs take."""
+    races = [_make_fence_race(fencer, saved)] if _has_fence_race(fencer, losses) else []
     if not fencer.is_enabled:
-        return [_make_fencing_off(gaps, saved)]
+        return [_make_fencing_off(gaps, races, saved)]
     findings = []
     for node, gap in gaps.items():
         problem = f"No device can fence {node}: {gap.reason}"
-        consequence = (
-            "If this node is lost, the cluster waits for its fencing, and recovers nothing."
-        )
+        consequence = "If it is lost, nothing makes sure that it is off, so no recovery is safe."
         finding = Finding("unfenceable", node, problem, f"{consequence} {gap.advice}", gap.repair)
         findings.append(finding)
-    if _has_fence_race(fencer, losses):
-        findings.append(_make_fence_race(fencer, saved))
-    return findings
+    return findings + races
 
 
-def _make_fencing_off(gaps: dict[str, Gap], saved: Element) -> Finding:
-    """Advise to switch fencing on, but only after each node has a device."""
-    pairs = saved.iterfind("configuration/crm_config//nvpair")
+def _make_fencing_off(gaps: dict[str, FencingGap], races: list[Finding], saved: Element) -> Finding:
+    """Advise to switch fencing on, but only after each node has a device, and a pair a delay."""
     names = sorted(
-        {pair.get("name", "") for pair in pairs} & {"fencing-enabled", "stonith-enabled"}
-    )
+        {
+            pair.get("name", "")
+            for pair in saved.iterfind("configuration/crm_config//nvpair")
+            if pair.get("name") in ("fencing-enabled", "stonith-enabled")
+            and not parse_boolean(pair.get("value", ""))
+        }
+    ) or ["stonith-enabled"]
     consequence = "A node that only looks lost keeps its resources, which then run twice."
     if gaps:
         consequence += (
@@ -169,6 +176,7 @@ def _make_fencing_off(gaps: dict[str, Gap], saved: Element) -> Finding:
             "no device, the cluster recovers nothing."
         )
     steps = list(dict.fromkeys(gap.repair for gap in gaps.values()))
+    steps += [race.repair for race in races]
     if all(step.crm for step in steps):
         steps += [repairs.set_option(name, "true") for name in names]
     problem = f"Fencing is off ({names[0]})"
@@ -192,8 +200,8 @@ def _has_fence_race(fencer: Fencer, losses: list[Loss]) -> bool:
 def _list_fixed_delays(fencer: Fencer, node: str) -> set[int]:
     """Return the seconds that each way to fence a node waits, unless its delay is random."""
     delays = set()
-    for way in fencer.list_ways(node):
-        parameters = [fencer.devices[name].params for name in way if name in fencer.devices]
+    for names in fencer.list_device_sets(node):
+        parameters = [fencer.devices[name].params for name in names if name in fencer.devices]
         if parameters and not any(_has_random_delay(values, node) for values in parameters):
             delays.add(sum(compute_device_delay(values, node) for values in parameters))
     return delays
@@ -212,7 +220,7 @@ def _make_fence_race(fencer: Fencer, saved: Element) -> Finding:
     if parse_duration(fencer.options.get("priority-fencing-delay", "")):
         problem += ", and priority-fencing-delay does nothing while their priorities are equal"
     repair = Repair()
-    for name, *_ in fencer.list_ways(favourite):
+    for name, *_ in fencer.list_device_sets(favourite):
         parameter, value = "pcmk_delay_base", f"{favourite}:{delay + HEAD_START}s"
         # Only 2.1.2 and later know a delay for each node, and a maximum would cut it down.
         has_maximum = "pcmk_delay_max" in fencer.devices[name].params

@@ -60,7 +60,7 @@ def audit(
         if corosync_options:
             votes = count_votes(corosync_options, cluster)
         else:
-            votes = assume_votes(cluster.members, has_quorum_device=has_quorum_device)
+            votes = assume_votes(cluster, has_quorum_device=has_quorum_device)
         losses = simulate_losses(shell, cluster, votes, report_progress)
 
         report_progress("reading the fence devices and the agents")
@@ -69,12 +69,14 @@ def audit(
         deadline = time.monotonic() + seconds(TIME_FOR_CAUSES)
         fencer = Fencer(shell, cluster, votes, options, resources)
         gaps = fencing_findings.find_gaps(fencer, deadline)
-        strays = followers.find_strays(shell, cluster, [loss.running for loss in losses])
+        after_losses = [loss.running for loss in losses]
+        separated, doubtful = followers.find_separated(shell, cluster, after_losses)
         findings = [
             *fencing_findings.list_findings(fencer, gaps, losses, saved),
             *state_findings.list_findings(cluster, options, votes),
             *_check_resources(shell, cluster, resources, saved),
-            *(followers.make_finding(stray, saved) for stray in strays),
+            *(followers.make_finding(follower, saved, is_fault=True) for follower in separated),
+            *(followers.make_finding(follower, saved, is_fault=False) for follower in doubtful),
         ]
         all_outages = _explain_all_outages(shell, cluster, losses, deadline, report_progress)
 
@@ -82,8 +84,12 @@ def audit(
     local = [outage for outage in all_outages if outage not in elsewhere]
     findings += [outage.make_finding() for outage in local]
     down_now = [str(service) for outage in local if not outage.lost for service in outage.services]
-    down_now += [_name_stray(stray) for stray in strays if stray.is_apart(cluster.at_rest.running)]
-    rows = [_judge_loss(loss, fencer, gaps, strays, local) for loss in losses]
+    down_now += [
+        _name_separated(follower)
+        for follower in separated
+        if follower.is_apart(cluster.at_rest.running)
+    ]
+    rows = [_judge_loss(loss, fencer, gaps, separated, local) for loss in losses]
     return Report(
         Table(rows, [*cluster.notes, votes.note, *GENERAL_NOTES]),
         sort_findings(findings),
@@ -118,7 +124,7 @@ def _check_resources(
             continue
         resource, metadata = resources[name], all_metadata.get(resources[name].agent)
         if metadata:
-            findings += resource_findings.check_parameters(name, resource, metadata)
+            findings += resource_findings.check_parameters(primitive, resource, metadata)
         on_roles = role_findings.check_promotable(primitive, resource, metadata, saved)
         findings += [on_roles] if on_roles else []
         if on_roles and on_roles.is_fault:  # its monitors and constraints are for the missing roles
@@ -142,13 +148,13 @@ def _explain_all_outages(
     def explain(loss: Loss | None) -> list[Outage]:
         if loss is None:
             down = outages.list_down_now(cluster)
-            return outages.explain_outages(shell, cluster, cluster.at_rest.cib, down, deadline)
+            return outages.explain_outages(shell, cluster, cluster.at_rest, down, deadline)
         if not loss.transitions:
             return [outages.make_last_node_outage(loss)] if loss.describe().down else []
-        cib, down = loss.transitions[-1].cib, loss.describe().down
+        state, down = loss.transitions[-1], loss.describe().down
         if down:
             report_progress(f"looking for the causes of the outages after the loss of {loss.node}")
-        return outages.explain_outages(shell, cluster, cib, down, deadline, loss.node)
+        return outages.explain_outages(shell, cluster, state, down, deadline, loss.node)
 
     return [outage for found in run_side_by_side(explain, [None, *losses]) for outage in found]
 
@@ -156,8 +162,8 @@ def _explain_all_outages(
 def _judge_loss(
     loss: Loss,
     fencer: Fencer,
-    gaps: dict[str, fencing_findings.Gap],
-    strays: list[followers.Follower],
+    gaps: dict[str, fencing_findings.FencingGap],
+    separated: list[followers.Follower],
     all_outages: list[Outage],
 ) -> Row:
     """Return the row for a loss, with each reason why the cluster does not survive it."""
@@ -175,15 +181,15 @@ def _judge_loss(
     for outage in own_outages:
         concerned = f" ({outage.names})" if len(own_outages) > 1 else ""
         row.reasons.append(outage.cause.text + concerned)
-    for stray in strays:
-        if stray.is_apart(loss.running) and not (fencer.is_enabled and loss.node in gaps):
-            row.stays_down.append(_name_stray(stray))
-            row.reasons.append(f"{stray.name} does not follow the primary")
+    for follower in separated:
+        if follower.is_apart(loss.running) and not (fencer.is_enabled and loss.node in gaps):
+            row.stays_down.append(_name_separated(follower))
+            row.reasons.append(f"{follower.name} does not follow the primary")
     return row
 
 
-def _name_stray(stray: followers.Follower) -> str:
-    return f"{stray.name} (not on the primary's node)"
+def _name_separated(follower: followers.Follower) -> str:
+    return f"{follower.name} (not on the primary's node)"
 
 
 def _list_not_judged(

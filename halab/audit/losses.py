@@ -13,12 +13,15 @@ from halab.audit.simulation import (
     Instance,
     Outcome,
     Refused,
+    name_of,
     simulate_until_rest,
 )
 from halab.audit.starting_point import StartingPoint, name_primary
 from halab.audit.votes import Votes
 from halab.cluster import scheduler
 from halab.core.shell import Shell
+
+UNIQUE_INSTANCES = "resources/clone[@unique='true']//resource"
 
 
 class Service(NamedTuple):
@@ -94,6 +97,8 @@ class Loss:
         """Compare what runs after the loss with what ran before it."""
         old, new = _count_places(self.before.running), _count_places(running)
         lost_nodes = {self.node, *self.before.guests(self.node)}
+        # The instances of a globally unique clone differ, so none stands in for another.
+        unique = {name_of(item) for item in self.before.status.iterfind(UNIQUE_INSTANCES)}
         effects = Effects([], [], [], [])
         for service in sorted(old.keys() | new.keys()):
             was, now = old[service], new[service]
@@ -107,7 +112,8 @@ class Loss:
             # A clone survives without the lost node's instance. A fence device serves no client,
             # and neither does the connection to a lost remote node.
             elsewhere = was.total() - sum(was[node] for node in lost_nodes)
-            is_short = bool(was) and now.total() < max(1, elsewhere)
+            needed = was.total() if service.resource in unique else max(1, elsewhere)
+            is_short = bool(was) and now.total() < needed
             if is_short and service.resource not in {self.node, *self.before.devices}:
                 rest = f" ({now.total()} of {was.total()} left)" if now else ""
                 effects.stays_down.append(f"{service}{rest}")

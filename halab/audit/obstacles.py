@@ -23,6 +23,12 @@ KINDS = (
 )
 #: Results of an operation (Pacemaker Explained, OCF return codes).
 SUCCESS, NOT_RUNNING, PROMOTED, PENDING = "0", "7", "8", "193"
+RESULTS = {
+    "2": "invalid parameter",
+    "4": "no permission",
+    "5": "not installed",
+    "6": "not configured",
+}
 FAIL_COUNT = re.compile(r"(?:fail-count|last-failure)-([^#:]+).*")
 #: A meta attribute -> its values, in lower case, that hold a resource back.
 RESTRICTIVE_VALUES = {
@@ -87,7 +93,9 @@ def _list_options(cluster: StartingPoint, cib: Element) -> Iterator[Obstacle]:
         yield Obstacle(
             "quorum",
             "the remaining nodes have no quorum",
-            "Bring the missing nodes back, or add a vote: a node or a quorum device.",
+            "A pair needs `two_node: 1` in corosync.conf, or a quorum device."
+            if len(cluster.members) == 2
+            else "Bring the missing nodes back, or add a vote: a node or a quorum device.",
             change=lambda changed: changed.set("have-quorum", "1"),
         )
     if options.get("placement-strategy", "default") != "default":
@@ -158,8 +166,9 @@ def _bring_online(cib: Element, node: str) -> None:
 def _list_failures(cluster: StartingPoint, cib: Element) -> Iterator[Obstacle]:
     """Yield one obstacle for all failures of a resource on a node."""
     for state in cib.iterfind("status/node_state"):
+        node = state.get("uname", "")
         traces: dict[str, list[Element]] = defaultdict(list)
-        operations = {}
+        texts = {}
         for pair in state.iterfind("transient_attributes//nvpair"):
             if counted := FAIL_COUNT.fullmatch(pair.get("name", "")):
                 traces[counted[1]].append(pair)
@@ -167,17 +176,24 @@ def _list_failures(cluster: StartingPoint, cib: Element) -> Iterator[Obstacle]:
             for operation in history.iterfind("lrm_rsc_op"):
                 if _has_failed(operation):
                     traces[name_of(history)].append(history)
-                    operations[name_of(history)] = operation.get("operation", "")
+                    texts[name_of(history)] = _describe_failure(operation, name_of(history), node)
         for resource, elements in traces.items():
-            what = f"the {operations[resource]} of " if resource in operations else ""
             yield Obstacle(
                 "failure",
-                f"{what}{resource} has failed on {state.get('uname')}",
+                texts.get(resource, f"{resource} has failed on {node}"),
                 "Mend the cause of the failure before you clear it.",
                 repairs.clean_up(resource, is_device=resource in cluster.at_rest.devices),
                 frozenset([resource]),
                 tuple(elements),
             )
+
+
+def _describe_failure(operation: Element, resource: str, node: str) -> str:
+    task = operation.get("operation", "")
+    text = f"the {task} of {resource} has failed on {node}"
+    if meaning := RESULTS.get(operation.get("rc-code", "")):
+        text += f" ({meaning})"
+    return f"{text}, so it may still be active there" if task == "stop" else text
 
 
 def _has_failed(operation: Element) -> bool:
@@ -207,11 +223,12 @@ def _list_promotion_scores(cluster: StartingPoint, cib: Element, lost: str) -> I
                 "The agent sets that score once the copy there is up to date, so repair the "
                 "replication. A score set by hand can promote old data.",
                 resources=frozenset([name]),
-                change=partial(_raise_promotion_score, node=node, attribute=attribute),
+                change=partial(raise_promotion_score, node=node, attribute=attribute),
             )
 
 
-def _raise_promotion_score(cib: Element, node: str, attribute: str) -> None:
+def raise_promotion_score(cib: Element, node: str, attribute: str) -> None:
+    """Give a node a good promotion score in this CIB."""
     for pair in _group_attributes(cib, node).get(attribute, []):
         scheduler.remove(pair)
     for state in configuration.select(cib, "status/node_state[@uname=$node]", node=node):

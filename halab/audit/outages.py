@@ -2,14 +2,15 @@
 
 import re
 from collections import defaultdict
+from copy import deepcopy
 from dataclasses import dataclass
 
 from halab.audit import configuration
 from halab.audit.causes import Cause, CauseFinder
 from halab.audit.findings import Finding
 from halab.audit.losses import Loss, Service
-from halab.audit.obstacles import Obstacle, list_obstacles
-from halab.audit.simulation import list_changes, name_of
+from halab.audit.obstacles import Obstacle, list_obstacles, raise_promotion_score
+from halab.audit.simulation import Outcome, list_changes, name_of
 from halab.audit.starting_point import StartingPoint
 from halab.audit.wording import join_names
 from halab.cluster import scheduler
@@ -95,12 +96,12 @@ def make_last_node_outage(loss: Loss) -> Outage:
 def explain_outages(
     shell: Shell,
     cluster: StartingPoint,
-    cib: Element,
+    state: Outcome,
     down: list[Service],
     deadline: float,
     lost: str = "",
 ) -> list[Outage]:
-    """Find why these services are down in a simulated CIB, and group them by their cause."""
+    """Find why these services are down in a simulated state, and group them by their cause."""
 
     def list_recovered(changed: Element) -> set[Service]:
         recovered = set()
@@ -113,6 +114,12 @@ def explain_outages(
 
     if not down:
         return []
+    # Where an instance does not run, its missing score is an effect and no cause.
+    cib, places = deepcopy(state.cib), {(item.resource, item.node) for item in state.running}
+    for primitive in filter(configuration.is_promotable, configuration.list_primitives(cib)):
+        for node in cluster.list_survivors(lost):
+            if (primitive.get("id"), node) not in places:
+                raise_promotion_score(cib, node, f"master-{primitive.get('id')}")
     finder = CauseFinder(cib, list_obstacles(cluster, cib, lost), list_recovered, deadline)
     by_cause = defaultdict(list)
     for service in down:

@@ -104,15 +104,20 @@ def make_new_id(cib: Element, wanted: str) -> str:
 
 def find_version(saved: Element) -> Version:
     """Return the version of pacemaker that wrote a CIB, or the oldest one that can have."""
-    for pair in saved.iterfind("configuration/crm_config//nvpair[@name='dc-version']"):
-        if version := _parse_version(pair.get("value", "")):
-            return version
+    if version := read_dc_version(saved):
+        return version
     if feature_set := _parse_version(saved.get("crm_feature_set", "")):
         for version, first_feature_set in FEATURE_SETS.items():
             if feature_set >= first_feature_set:
                 return version
         return (1, 1)
     return (2, 1, 0) if saved.xpath("//@*[. = 'Promoted']") else (2, 0, 0)
+
+
+def read_dc_version(cib: Element) -> Version:
+    """Return the version of pacemaker that a CIB names, or ()."""
+    pair = cib.find("configuration/crm_config//nvpair[@name='dc-version']")
+    return () if pair is None else _parse_version(pair.get("value", ""))
 
 
 def name_promoted_role(saved: Element) -> str:

@@ -93,6 +93,12 @@ class Report:
             level = "Fault" if finding.is_fault else "Remark"
             sentences = f"{finding.problem}. {finding.consequence}".strip()
             lines.append(f"{number}. {level}: {sentences} (chapter {finding.chapter})")
+            first = next(other for other in self.findings if other.repair == finding.repair)
+            if finding.repair.crm and first is not finding:
+                lines.append(
+                    f"     (The repair of {self.findings.index(first) + 1} ends this, too.)"
+                )
+                continue
             for commands in dict.fromkeys([finding.repair.crm, finding.repair.pcs]):
                 # The steps for one tool form one command line, which ends at the first error.
                 lines += [f"     {command} &&" for command in commands[:-1]]

@@ -13,16 +13,22 @@ from halab.cluster.effective import Resource
 from halab.cluster.pacemaker import Element, parse_duration
 from halab.core.command import quote
 
-#: Parameters that pacemaker or the agents' shell library reads, and that no agent lists.
-GENERAL_PARAMETER = re.compile(r"trace_(ra|file|dir)|OCF_CHECK_LEVEL")
+#: Parameters that pacemaker or the agents' shell library reads, and that no agent lists; then
+#: those that nfsserver lists only on Red Hat's systems.
+GENERAL_PARAMETER = re.compile(
+    r"pcmk_\w+|trace_(ra|file|dir)|OCF_CHECK_LEVEL|nfsd_args|(lockd|statd|mountd|rquotad)\w*_port"
+)
 #: Those of a fence device that the fencer reads or fills in.
 FENCER_PARAMETER = re.compile(r"pcmk_\w+|provides|priority|stonith-timeout|action|port|plug")
 #: Pacemaker can monitor every service of these classes.
 SERVICE_CLASSES = ("systemd", "service", "lsb")
 
 
-def check_parameters(name: str, resource: Resource, metadata: Metadata) -> Iterator[Finding]:
+def check_parameters(
+    primitive: Element, resource: Resource, metadata: Metadata
+) -> Iterator[Finding]:
     """Yield the parameters that the agent does not have, and those that it needs and lacks."""
+    name, own = primitive.get("id", ""), configuration.get_pairs(primitive, "instance_attributes")
     is_device = resource.agent.startswith("stonith:")
     exempt = FENCER_PARAMETER if is_device else GENERAL_PARAMETER
     for parameter in sorted(metadata.required - resource.params.keys()):
@@ -42,12 +48,18 @@ def check_parameters(name: str, resource: Resource, metadata: Metadata) -> Itera
             parameter, metadata.parameters - resource.params.keys(), 1
         ):
             consequence += f" If you meant {similar}, set that first."
+        repair = repairs.delete_parameter(name, parameter, is_device=is_device)
+        if parameter not in own:
+            consequence, repair = (
+                f"{consequence} It comes from a template or a shared set.",
+                Repair(),
+            )
         yield Finding(
             "unknown-parameter",
             name,
             f"{name} has the parameter {parameter}, which {resource.agent} does not have",
             consequence,
-            repairs.delete_parameter(name, parameter, is_device=is_device),
+            repair,
         )
 
 

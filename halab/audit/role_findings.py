@@ -92,6 +92,8 @@ def check_constraints(cib: Element, lacking_clone: set[str]) -> Iterator[Finding
             plain |= ids
     for constraint in cib.iterfind("configuration/constraints/*"):
         corrected = deepcopy(constraint)
+        if constraint.get("first-action") in ROLE_WORDS and not constraint.get("then-action"):
+            corrected.set("then-action", constraint.get("first-action", ""))  # pacemaker's default
         wrong = [use for use in _list_role_uses(corrected) if use[0] in plain]
         if not wrong:
             continue

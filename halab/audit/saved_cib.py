@@ -64,7 +64,11 @@ def read_bytes(path: Path) -> bytes:
     try:
         with path.open("rb") as file:
             return file.read(MOST_BYTES + 1)
-    except FileNotFoundError, IsADirectoryError:
+    except IsADirectoryError:
+        raise UsageError(
+            f"{path} is a folder", fix="name the file in it that has the CIB"
+        ) from None
+    except FileNotFoundError:
         fix = f"check its name; we looked in {path.absolute().parent}"
         raise UsageError(f"there is no file {path}", fix=fix) from None
     except OSError as error:
@@ -103,7 +107,7 @@ def parse(content: bytes, name: str) -> Element | CrmText:
 
 def require_auditable(cib: Element, name: str) -> None:
     """Raise UsageError if a CIB has no nodes, is beyond our limits, or has an id twice."""
-    if cib.find("configuration/nodes/node") is None:
+    if not cib.xpath(LIMITS["cluster nodes"][1]):
         raise UsageError(f"the CIB in {name} has no nodes", fix=SAVE)
     for what, (most, where) in LIMITS.items():
         if cib.xpath(f"count({where}) > {most}"):
@@ -151,17 +155,24 @@ def _refuse_archive(content: bytes, name: str) -> None:
 def _cut_out(text: str, tag: str) -> str:
     """Return the element with this tag from a text, or "". It keeps its line numbers.
 
-    A support file has the CIB several times, so we prefer the first one that has a status.
+    A support file or a log may have the CIB several times. We take the newest.
     """
     sections = list(re.finditer(rf"(?s)<{tag}[\s>/].*?(</{tag}>|\Z)", text))
     if not sections:
         return ""
-    chosen = next((section for section in sections if "<node_state" in section[0]), sections[0])
+    chosen = max(reversed(sections), key=lambda section: _rank_by_age(section[0]))
     return "\n" * text.count("\n", 0, chosen.start()) + chosen[0]
 
 
+def _rank_by_age(xml: str) -> tuple[int, ...]:
+    """Return what is larger for a newer CIB, and for the one of two equals that has a status."""
+    counters = dict(re.findall(r'\b(\w+)="([0-9]{1,18})"', xml.partition(">")[0]))
+    epochs = [int(counters.get(name, 0)) for name in ("admin_epoch", "epoch")]
+    return (*epochs, "<node_state" in xml, int(counters.get("num_updates", 0)))
+
+
 def _parse_xml(xml: str, name: str) -> Element:
-    """Parse a `cib` or a `configuration`, and return a `cib` with a `status`."""
+    """Parse a `cib` or a `configuration`, and return a `cib` with all sections."""
     if xml.count("<") > MOST_TAGS:
         raise UsageError(f"the CIB in {name} has more than {MOST_TAGS:,} tags", fix=SIMULATE_IT)
     parser = etree.XMLParser(resolve_entities=False, remove_comments=True, remove_pis=True)
@@ -172,6 +183,10 @@ def _parse_xml(xml: str, name: str) -> Element:
     if cib.tag == "configuration":
         configuration, cib = cib, etree.Element("cib")
         cib.append(configuration)
+    for configuration in cib.iterfind("configuration"):
+        for section in ("crm_config", "resources", "constraints"):
+            if configuration.find(section) is None:
+                etree.SubElement(configuration, section)
     if cib.find("status") is None:
         etree.SubElement(cib, "status")
     return cib

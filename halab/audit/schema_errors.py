@@ -10,9 +10,8 @@ from halab.audit import configuration
 from halab.cluster.pacemaker import Element
 from halab.core.shell import Shell
 
-#: What libxml2 says of an element that breaks the schema, and of a reference to nothing.
+#: What libxml2 says of an element that breaks the schema.
 INVALID_ELEMENT = re.compile(r"line (\d+): element \S+: Relax-NG validity error")
-UNKNOWN_ID = re.compile(r'references an unknown ID "([^"\n]*)"')
 
 
 def locate_mistake(shell: Shell, cib: Element) -> str:
@@ -26,6 +25,10 @@ def locate_mistake(shell: Shell, cib: Element) -> str:
         if ids[element.get("id")] > 1:
             return f"{_describe(element)} has the id of another element"
 
+    for constraint in cib.iterfind("configuration/constraints/*"):
+        for missing in sorted(configuration.list_named_ids(constraint) - ids.keys()):
+            return f"{_describe(constraint)} names {missing}, which does not exist"
+
     # With one element on each line, pacemaker's line number names an element.
     indented = deepcopy(cib)
     etree.indent(indented)
@@ -35,10 +38,6 @@ def locate_mistake(shell: Shell, cib: Element) -> str:
     by_line = dict(zip(lines, cib.iter(), strict=True))
     if (invalid := INVALID_ELEMENT.search(messages)) and invalid[1] in by_line:
         return f"{_describe(by_line[invalid[1]])} is not valid"
-    for missing in UNKNOWN_ID.findall(messages):
-        references = "configuration//*[@*[name() != 'value'] = $id]"
-        if missing not in ids and (elements := configuration.select(cib, references, id=missing)):
-            return f"{_describe(elements[0])} names {missing}, which does not exist"
     return ""
 
 

@@ -5,6 +5,7 @@ The audit and the grading of chapter 16's puzzles both use this.
 
 import re
 import shlex
+import time
 from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
@@ -27,8 +28,7 @@ BORDER = "<!-- next document -->"
 #: crm_mon reports the result, because the XML of crm_simulate 3.0.0 ends after an injected event.
 SCRIPT = """set -e; ulimit -c 0; folder=$(mktemp -d); cd $folder
 trap 'rm -rf $folder' EXIT; trap 'exit 1' HUP PIPE TERM
-export CIB_file=cib.xml CIB_shadow_dir=$folder TMPDIR=$folder TZ=UTC LC_ALL=C.UTF-8
-cat > cib.xml
+export CIB_file=cib.xml CIB_shadow_dir=$folder TMPDIR=$folder TZ=UTC; cat > cib.xml
 ({change}) >&2
 timeout {limit} {simulate} --save-graph graph.xml --quiet >&2
 {status}
@@ -37,7 +37,7 @@ for file in graph.xml cib.xml; do echo '{border}'; cat $file; done"""
 SCORE = re.compile(
     r"(?m)^(?:\w*(?:primitive|native)\w*: )?(\S+) (allocation|promotion) score on (\w+): (\S+)$"
 )
-#: Seconds for one run.
+#: Seconds for one run. A grade must not depend on `timeout_scale`, so only the audit scales it.
 LIMIT = 60
 #: The exit status of timeout(1).
 TOO_SLOW = 124
@@ -129,7 +129,7 @@ class Outcome:
         """True if the transition had nothing to start, stop, promote or fence."""
         return not list_changes(self.graph) and not self.fenced
 
-    @property
+    @cached_property
     def fenced(self) -> set[str]:
         """The names of the nodes that the transition fences."""
         actions = self.graph.iterfind("synapse/action_set/*[@operation]")
@@ -174,15 +174,15 @@ def simulate_scores(
     return scores
 
 
-def _run(shell: Shell, cib: Element, options: str, change: str) -> Result:
+def _run(shell: Shell, cib: Element, options: str, change: str, limit: float = LIMIT) -> Result:
     script = SCRIPT.format(
         change=change or "true",
-        limit=f"{seconds(LIMIT):g}",
+        limit=f"{limit:g}",
         simulate=f"{SIMULATE} {options}",
         status=STATUS,
         border=BORDER,
     )
-    result = shell.run("sh -c %s", script, input=etree.tostring(cib), timeout=2 * LIMIT)
+    result = shell.run("sh -c %s", script, input=etree.tostring(cib), timeout=2 * limit)
     if result.status in (126, 127):  # the shell cannot run or find a command
         raise LabError(f"crm_simulate does not run on {shell.name}", fix="halab status")
     if "invalid transition" in result.stderr:  # some of its actions wait for each other
@@ -199,12 +199,14 @@ def _run(shell: Shell, cib: Element, options: str, change: str) -> Result:
     return result
 
 
-def simulate(shell: Shell, cib: Element, options: str = "", change: str = "") -> Outcome:
+def simulate(
+    shell: Shell, cib: Element, options: str = "", change: str = "", limit: float = LIMIT
+) -> Outcome:
     """Run the command `change` on a copy of the CIB, then one transition with these options.
 
     Both are shell text. Raises Refused, LabError.
     """
-    result = _run(shell, cib, options, change)
+    result = _run(shell, cib, options, change, limit)
     status, graph, new_cib = (text.strip() for text in result.stdout.split(BORDER))
     outcome = Outcome(
         pacemaker.parse_result(status),
@@ -221,9 +223,14 @@ def simulate_until_rest(shell: Shell, cib: Element, options: str = "") -> list[O
 
     The last outcome is at rest, unless the cluster never comes to rest. Raises as `simulate` does.
     """
-    outcomes = [simulate(shell, cib, options)]
-    while not outcomes[-1].is_at_rest and len(outcomes) < MOST_TRANSITIONS:
-        outcomes.append(simulate(shell, outcomes[-1].cib))
+    outcomes: list[Outcome] = []
+    for _ in range(MOST_TRANSITIONS):
+        outcome = simulate(shell, cib, options, limit=seconds(2 * LIMIT))
+        _record_fencing(outcome)
+        outcomes.append(outcome)
+        if outcome.is_at_rest:
+            break
+        cib, options = outcome.cib, ""
     return outcomes
 
 
@@ -235,6 +242,18 @@ def read_state(shell: Shell, cib: Element) -> Outcome:
     )
     result = shell.run("sh -c %s", script, input=etree.tostring(cib), timeout=LIMIT)
     return Outcome(pacemaker.parse_result(result.stdout), etree.Element("transition_graph"), cib)
+
+
+def _record_fencing(outcome: Outcome) -> None:
+    """Record each fencing in the CIB, as the controller would.
+
+    crm_simulate leaves this out, so it would fence a remote node or a guest again and again.
+    """
+    now = outcome.cib.get("execution-date", str(int(time.time())))
+    for state in outcome.cib.iterfind("status/node_state"):
+        if state.get("uname") in outcome.fenced:
+            state.set("node_fenced", now)
+            etree.strip_elements(state, "lrm")
 
 
 def _record_unfencing(outcome: Outcome) -> None:

@@ -1,12 +1,13 @@
 """Bring the cluster of a CIB to rest, so that each simulated loss starts from there."""
 
-import shlex
+import re
 from copy import deepcopy
 from dataclasses import dataclass
 
 from lxml import etree
 
 from halab.audit import assumptions, configuration, schema_errors
+from halab.audit.repairs import read_dc_version
 from halab.audit.simulation import (
     TOO_SLOW,
     Outcome,
@@ -17,7 +18,7 @@ from halab.audit.simulation import (
     simulate_until_rest,
 )
 from halab.audit.wording import join_names
-from halab.cluster import scheduler
+from halab.cluster import effective, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.shell import Shell
 
@@ -76,6 +77,7 @@ def settle(shell: Shell, saved: Element) -> StartingPoint:
     """
     cib = deepcopy(saved)
     notes = _use_older_names(cib)
+    _use_newer_fail_counts(cib)
     not_judged = []
     cib.attrib.pop("crm_feature_set", "")  # pacemaker refuses the file of any newer version
     for key in ("epoch", "num_updates", "admin_epoch"):
@@ -99,6 +101,7 @@ def settle(shell: Shell, saved: Element) -> StartingPoint:
 
     if cib.find("status/node_state") is None:
         notes.append("The CIB has no status, so we started all its nodes and resources.")
+    saved_state = at_rest
     if not _has_history(cib):
         notes += _assume_what_agents_report(deepcopy(cib))
     elif not outcomes[0].is_at_rest:
@@ -106,6 +109,9 @@ def settle(shell: Shell, saved: Element) -> StartingPoint:
         saved_state = read_state(shell, _copy_for_speed(cib))
         if pending := sorted(_list_services(at_rest) - _list_services(saved_state)):
             not_judged.append(f"{join_names(pending)}, which did not run when the CIB was saved")
+    on_several = configuration.select(saved_state.status, ".//resource[@nodes_running_on > 1]")
+    if names := join_names(map(name_of, on_several)):
+        not_judged.append(f"{names}, which ran on several nodes at once")
     if left_out := sorted(_list_primitive_ids(cib) - _list_primitive_ids(at_rest.cib)):
         not_judged.append(f"{join_names(left_out)}, whose kind this pacemaker no longer has")
     return StartingPoint(cib, at_rest, notes + _describe(cib, at_rest), not_judged)
@@ -137,16 +143,25 @@ def _start_with_any_schema(shell: Shell, cib: Element, own_schema: str) -> list[
 
 def _start(shell: Shell, cib: Element) -> list[Outcome]:
     """Simulate a CIB until its cluster is at rest. Without a status, start all its nodes."""
-    options = ""
-    if cib.find("status/node_state") is None:
-        options = "--quorum true"
-        for node in cib.iterfind("configuration/nodes/node"):
-            if node.get("type") != "remote":
-                options += f" --node-up {shlex.quote(node.get('uname', ''))}"
     simulated = _copy_for_speed(cib)
+    if cib.find("status/node_state") is None:
+        _start_all_nodes(simulated)
     if not _has_history(cib):
         _assume_what_agents_report(simulated)
-    return simulate_until_rest(shell, simulated, options)
+    return simulate_until_rest(shell, simulated)
+
+
+def _start_all_nodes(cib: Element) -> None:
+    """Write a status in which each cluster node is online.
+
+    With `--node-up`, crm_simulate would also take each guest and remote node for a cluster node.
+    """
+    nodes = configuration.select(cib, "configuration/nodes/node[not(@type='remote')]")
+    for node in nodes:
+        names = {"id": node.get("id", ""), "uname": node.get("uname", "")}
+        etree.SubElement(next(cib.iter("status")), "node_state", names | effective.ONLINE)
+    cib.set("have-quorum", "1")
+    cib.set("dc-uuid", nodes[0].get("id", ""))
 
 
 def _assume_what_agents_report(cib: Element) -> list[str]:
@@ -191,13 +206,25 @@ def _use_older_names(cib: Element) -> list[str]:
     notes = []
     for name in RENAMED:
         new, old = f"fencing-{name}", f"stonith-{name}"
-        if pairs := _find_options(cib, new):
+        pairs = _find_options(cib, new)
+        if pairs and () < read_dc_version(cib) < (3, 0, 2):
+            notes.append(f"We left {new} out, because your pacemaker knows it only as {old}.")
+            for pair in pairs:
+                scheduler.remove(pair)
+        elif pairs:
             notes.append(f"We read {new} as {old}. Before 3.0.2, pacemaker ignores the new name.")
             for pair in _find_options(cib, old):  # the new name overrides the old one
                 scheduler.remove(pair)
             for pair in pairs:
                 pair.set("name", old)
     return notes
+
+
+def _use_newer_fail_counts(cib: Element) -> None:
+    """Give each fail count an operation. It had none before 1.1.17, and would now be ignored."""
+    for pair in cib.iterfind("status//transient_attributes//nvpair"):
+        if re.fullmatch(r"(fail-count|last-failure)-[^#]+", pair.get("name", "")):
+            pair.set("name", f"{pair.get('name')}#start_0")
 
 
 def _find_options(cib: Element, name: str) -> list[Element]:
@@ -228,7 +255,7 @@ def _describe(cib: Element, at_rest: Outcome) -> list[str]:
     """Return notes on what a reader of the table must know about the cluster before a loss."""
     notes = []
     running = {instance.resource for instance in at_rest.running}
-    unmanaged = at_rest.status.iterfind("resources//resource[@managed='false']")
+    unmanaged = at_rest.status.iterfind("resources//resource[@managed='false'][@blocked='false']")
     offline = at_rest.status.iterfind("nodes/node[@online='false']")
     for text, names in {
         "Down before any loss": _list_primitive_ids(at_rest.cib) - running,

@@ -97,7 +97,7 @@ def make_row(loss: Loss) -> Row:
 def tabulate_losses(shell: Shell, cib: Element) -> Table:
     """Return what the scheduler plans for each loss, without a judgement. Raises StudentError."""
     cluster = settle(shell, cib)
-    votes = assume_votes(cluster.members)
+    votes = assume_votes(cluster)
     losses = simulate_losses(shell, cluster, votes, report_progress=lambda step: None)
     not_judged = [f"Not judged: {text}." for text in cluster.not_judged]
     notes = [*cluster.notes, *not_judged, votes.note, *GENERAL_NOTES]

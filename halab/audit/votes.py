@@ -35,12 +35,15 @@ class Votes:
         return self.has_majority(nodes) or (self.is_two_node and bool(nodes))
 
 
-def assume_votes(members: list[str], *, has_quorum_device: bool = False) -> Votes:
+def assume_votes(cluster: StartingPoint, *, has_quorum_device: bool = False) -> Votes:
     """Return the votes that pcs and crmsh give a new cluster of these nodes."""
+    members = cluster.members
     of_nodes = dict.fromkeys(members, 1)
     if has_quorum_device:
         note = ASSUMED.format("and one for the quorum device")
         return Votes(of_nodes, len(members) + 1, note, of_device=1)
+    if cluster.cib.xpath("//nvpair[@name='cluster-infrastructure'][contains(@value, 'openais')]"):
+        return Votes(of_nodes, len(members), ASSUMED.format("as openais has no two_node"))
     note = ASSUMED.format("no quorum device, and two_node for a pair")
     return Votes(of_nodes, len(members), note, is_two_node=len(members) == 2)
 

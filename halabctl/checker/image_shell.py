@@ -45,6 +45,7 @@ exec cat
 ENVIRONMENT = (
     f"PATH=/opt/usr/sbin:{PATH}",
     "HOME=/tmp",
+    "LC_ALL=C.UTF-8",  # or the tools refuse a name beyond ASCII
     "OCF_ROOT=/opt/usr/lib/ocf",
     "PYTHONPATH=/opt/usr/lib/python3/dist-packages",
 )

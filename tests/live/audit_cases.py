@@ -103,6 +103,8 @@ CAPACITY = on_nodes(on_nodes(TRIO, "utilization cpu=4", "ash"), "utilization cpu
 HEAVY = WEB.replace("op ", "utilization cpu=2 op ") + "property placement-strategy=balanced\n"
 OPT_IN = "property symmetric-cluster=false\nlocation anywhere Power rule 0: defined #uname\n"
 MAIL = f"primitive Mail ocf:pacemaker:Dummy {MONITOR}\n"
+REMOTE = f"primitive far ocf:pacemaker:remote params reconnect_interval=60 {MONITOR}\n"
+MOUNT = f"primitive Fs Filesystem params device=/dev/drbd0 directory=/srv fstype=xfs {MONITOR}\n"
 FAILED = "fail-count-Power#start_0=INFINITY"
 
 CASES = {
@@ -160,7 +162,41 @@ CASES = {
         TRIO + WEB + SBD + WATCHDOG, "unfenceable", "ash", "device watchdog leaves it out"
     ),
     "a watchdog alone on a pair": Case(PAIR + WEB + SBD, "unfenceable", "ash elm", "in a pair"),
+    "a fixed plug for three nodes": Case(
+        TRIO + WEB + device("port=ash"), "unfenceable", "elm oak", "ties Power to another"
+    ),
+    "an action that does not fence": Case(TRIO + WEB + device("action=status"), "unfenceable", ALL),
+    "a new name that its version ignores": Case(
+        SOUND + "property dc-version=2.1.7 stonith-enabled=false fencing-enabled=true",
+        "fencing-off",
+        ALL,
+    ),
+    # Other kinds of nodes and clones
+    "a guest node": Case(
+        SOUND + MAIL.replace("op ", "meta remote-node=guest op ") + "location in Web 99: guest"
+    ),
+    "a remote node": Case(TRIO + WEB + device(hosts=f"{ALL} far") + REMOTE),
+    "a remote node without a device": Case(SOUND + REMOTE, "unfenceable", "far"),
+    "a bundle": Case(
+        SOUND
+        + MAIL
+        + "bundle Box podman image=x replicas=3 network control-port=3123 primitive Mail"
+    ),
+    "a unique clone": Case(
+        SOUND + MAIL + "clone Each Mail meta globally-unique=true clone-node-max=1",
+        "stays-down",
+        ALL,
+    ),
     # A pair
+    "fencing is off on a pair": Case(
+        PAIR + WEB + device() + OFF, "fencing-off", "ash elm", "pcmk_delay_base"
+    ),
+    "a pair under openais": Case(
+        PAIR + WEB + device() + "property cluster-infrastructure=openais",
+        "stays-down",
+        "ash elm",
+        "no quorum",
+    ),
     "no delay": Case(PAIR + WEB + device(), "fence-race", shows="pcmk_delay_base ash:10s"),
     "no delay, before 2.1.2": Case(
         PAIR + WEB + device() + "property dc-version=2.0.5-ba59be7122",
@@ -243,7 +279,20 @@ CASES = {
     "a node in maintenance": Case(
         on_nodes(TRIO, "attributes maintenance=on", "oak") + WEB + device(), "node-maintenance"
     ),
+    "fail counts of 1.1.16": Case(
+        SOUND,
+        "stays-down",
+        "ash",
+        "Web has failed on elm",
+        "failure",
+        reports(elm="fail-count-Web=INFINITY", oak="fail-count-Web=INFINITY"),
+    ),
     # Attributes of agents
+    "a rule on an attribute that nobody has": Case(
+        SOUND + PING + "location site Web rule -inf: not_defined site",
+        "runs-nowhere",
+        shows="site is not set",
+    ),
     "a rule on pingd": Case(SOUND + PING + NEEDS_PING, shows="meets the rules on pingd"),
     "a rule on pingd, which nothing sets": Case(
         SOUND + PING.replace("=gw", "=gw name=gateway") + NEEDS_PING,
@@ -292,6 +341,25 @@ CASES = {
         "role-without-roles not-with-primary",
         None,
         "says Promoted of Vip",
+    ),
+    "an order that would promote the address": Case(
+        DATABASE + FOLLOWS + "order after Mandatory: DbClone:promote Vip",
+        "role-without-roles",
+        None,
+        "says promote of Vip",
+    ),
+    "a file system without its disk": Case(
+        SOUND + DB.replace("pacemaker:Stateful", "linbit:drbd") + MOUNT, "not-with-primary", None
+    ),
+    "an application that only waits for the primary": Case(
+        DATABASE + MAIL + "group App Vip Mail\norder after Mandatory: DbClone:promote App:start",
+        remarks="not-with-primary",
+    ),
+    "a score that loses a switchover": Case(
+        DATABASE.replace(TRIO, PAIR).replace("key_file", "pcmk_delay_max=9 key_file")
+        + FOLLOWS.replace("inf", "100")
+        + "rsc_defaults resource-stickiness=1000",
+        remarks="not-with-primary",
     ),
     "a clone that is not promotable": Case(
         SOUND + DB.replace(" meta promotable=true", ""), "not-promotable", shows="DbClone is not"

@@ -62,7 +62,9 @@ def test_it_finds_the_cib(content):
     assert cib.find("configuration/nodes/node") is not None and cib.find("status") is not None
 
 
-def test_of_several_cibs_it_takes_the_one_with_a_status():
+def test_of_several_cibs_it_takes_the_newest_and_then_the_one_with_a_status():
+    older, newer = (WITH_STATUS.replace("<cib", f'<cib epoch="{epoch}"') for epoch in (9, 10))
+    assert read(f"{older}\n{newer}\n{older}").get("epoch") == "10"
     assert read(f"{CIB}\n{WITH_STATUS}\n{CIB}").find("status/node_state") is not None
 
 
@@ -84,6 +86,12 @@ def test_it_joins_the_lines_of_crmshs_statements(prompt, text):
         (3, "primitive Web apache params passwd=hunter2 op monitor interval=10s"),
     ]
     assert read(f"{prompt}\n{text}{prompt}") == CrmText("saved", statements)
+
+
+def test_it_leaves_out_what_other_commands_have_printed():
+    status = "a:~ # crm status\nNode List:\n  * Online: [ a ]\n"
+    log = f"Last login: Mon\n{status}a:~ # crm configure show\n{CRM}{status}"
+    assert [text for _, text in read(log).statements] == [text for _, text in read(CRM).statements]
 
 
 @pytest.mark.parametrize(
@@ -126,7 +134,7 @@ def test_a_huge_file_is_refused_also_if_it_is_compressed(monkeypatch):
 
 
 def test_a_folder_is_refused(tmp_path):
-    with pytest.raises(UsageError, match="no file"):
+    with pytest.raises(UsageError, match="is a folder"):
         saved_cib.read(tmp_path)
 
 
