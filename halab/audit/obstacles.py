@@ -84,7 +84,12 @@ def _list_options(cluster: StartingPoint, cib: Element) -> Iterator[Obstacle]:
 
     if not cluster.at_rest.devices:
         text = "fencing is on without a fence device, so pacemaker starts nothing"
-        yield Obstacle("no device", text, change=make_change("have-watchdog", "true"))
+        yield Obstacle(
+            "no device",
+            text,
+            "Add a fence device first.",
+            change=make_change("have-watchdog", "true"),
+        )
     for name in ("maintenance-mode", "stop-all-resources"):
         if parse_boolean(options.get(name, "")):
             repair, change = repairs.set_option(name, "false"), make_change(name, "false")

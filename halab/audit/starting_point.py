@@ -160,6 +160,12 @@ def _start_all_nodes(cib: Element) -> None:
     for node in nodes:
         names = {"id": node.get("id", ""), "uname": node.get("uname", "")}
         etree.SubElement(next(cib.iter("status")), "node_state", names | effective.ONLINE)
+    for primitive in configuration.list_primitives(cib):
+        if configuration.get_agent(primitive) == "ocf:pacemaker:remote":
+            # It comes online with its connection, but crm_mon shows that only if it has a state.
+            name = primitive.get("id", "")
+            remote = {"id": name, "uname": name, "remote_node": "true", "in_ccm": "true"}
+            etree.SubElement(next(cib.iter("status")), "node_state", remote)
     cib.set("have-quorum", "1")
     cib.set("dc-uuid", nodes[0].get("id", ""))
 

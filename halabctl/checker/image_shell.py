@@ -45,7 +45,7 @@ exec cat
 ENVIRONMENT = (
     f"PATH=/opt/usr/sbin:{PATH}",
     "HOME=/tmp",
-    "LC_ALL=C.UTF-8",  # or the tools refuse a name beyond ASCII
+    "CHARSET=UTF-8",  # or GLib refuses an argument beyond ASCII
     "OCF_ROOT=/opt/usr/lib/ocf",
     "PYTHONPATH=/opt/usr/lib/python3/dist-packages",
 )

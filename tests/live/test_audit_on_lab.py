@@ -22,8 +22,10 @@ from tests.live.livelab import labs
 NODES = ("pacemaker01", "pacemaker02", "pacemaker03")
 #: What a user would put in place of the words in capitals.
 FILLED_IN = {"AGENT": "fence_xvm", "VALUE": "192.0.2.9"}
+#: The lab's pacemaker is too old for this option, so its pcs refuses it.
+TOO_NEW = "pcs property set fencing-enabled"
 #: These commands talk to a running cluster, so no file can take them.
-NEED_DAEMONS = ("cleanup", "cluster start", "node ready", "unmaintenance")
+NEED_DAEMONS = ("cleanup", "cluster start", "node ready", "node online", "unmaintenance")
 
 
 @pytest.fixture(scope="module")
@@ -78,26 +80,29 @@ def test_each_repair_ends_its_finding_and_makes_nothing_worse(live, shell, name)
     assert all(finding.consequence for finding in before.findings if finding not in repairable)
     for finding in {finding.kind: finding for finding in repairable}.values():
         for commands in {finding.repair.crm, finding.repair.pcs}:
-            if any(word in command for command in commands for word in NEED_DAEMONS):
+            if any(word in command for command in commands for word in (*NEED_DAEMONS, TOO_NEW)):
                 continue
             after = audit(shell, apply(live, cib, commands))
             print(commands, after, sep="\n")
             assert (finding.kind, finding.object) not in {
                 (f.kind, f.object) for f in after.findings
             }
-            assert summarize(after) <= summarize(before)
-            assert set(after.fatal_nodes) <= set(before.fatal_nodes)
+            assert set(after.down_now) <= set(before.down_now)
+            if len(after.down_now) == len(before.down_now):  # what now runs can also be lost
+                assert summarize(after) <= summarize(before)
+                assert set(after.fatal_nodes) <= set(before.fatal_nodes)
 
 
 @pytest.mark.parametrize("tool", ["crm", "pcs"])
 def test_the_repairs_for_a_running_cluster_work(live, tmp_path, tool):
     assert audit_the_lab(live, tmp_path)["survives"]
     ssh(live, "attrd_updater -N pacemaker02 -n 'fail-count-WebSite#start_0' -U 1")
+    ssh(live, "crm node standby pacemaker02")
     ssh(live, "crm_attribute -N pacemaker03 -n maintenance -v true; crm_resource --wait")
     findings = audit_the_lab(live, tmp_path)["findings"]
-    assert {"failure", "node-maintenance"} <= {finding["kind"] for finding in findings}
-    for finding in findings:
-        ssh(live, finding[tool])
+    assert {"failure", "standby", "node-maintenance"} <= {finding["kind"] for finding in findings}
+    for commands in dict.fromkeys(finding[tool] for finding in findings):
+        ssh(live, commands)
     ssh(live, "crm_resource --wait")
     assert audit_the_lab(live, tmp_path)["findings"] == []
 
