@@ -109,7 +109,9 @@ def settle(shell: Shell, saved: Element) -> StartingPoint:
         saved_state = read_state(shell, _copy_for_speed(cib))
         if pending := sorted(_list_services(at_rest) - _list_services(saved_state)):
             not_judged.append(f"{join_names(pending)}, which did not run when the CIB was saved")
-    on_several = configuration.select(saved_state.status, ".//resource[@nodes_running_on > 1]")
+    on_several = configuration.select(
+        saved_state.status, ".//resource[@nodes_running_on > 1][@failed='false']"
+    )
     if names := join_names(map(name_of, on_several)):
         not_judged.append(f"{names}, which ran on several nodes at once")
     if left_out := sorted(_list_primitive_ids(cib) - _list_primitive_ids(at_rest.cib)):
