@@ -21,6 +21,7 @@ from halab.audit.votes import Votes
 from halab.cluster import scheduler
 from halab.core.shell import Shell
 
+BUNDLE_CONNECTIONS = "resources/bundle//resource[@resource_agent='ocf:pacemaker:remote']"
 UNIQUE_INSTANCES = "resources/clone[@unique='true']//resource"
 
 
@@ -99,6 +100,10 @@ class Loss:
         lost_nodes = {self.node, *self.before.guests(self.node)}
         # The instances of a globally unique clone differ, so none stands in for another.
         unique = {name_of(item) for item in self.before.status.iterfind(UNIQUE_INSTANCES)}
+        # A fence device serves no client, and neither does the connection to a bundle's container
+        # or to the lost node.
+        connections = {name_of(item) for item in self.before.status.iterfind(BUNDLE_CONNECTIONS)}
+        no_services = {self.node, *self.before.devices, *connections}
         effects = Effects([], [], [], [])
         for service in sorted(old.keys() | new.keys()):
             was, now = old[service], new[service]
@@ -109,12 +114,11 @@ class Loss:
             if now - was:
                 left, came = (", ".join(sorted(nodes)) for nodes in (was - now, now - was))
                 effects.moves.append(f"{service}: {left or 'nowhere'} → {came}")
-            # A clone survives without the lost node's instance. A fence device serves no client,
-            # and neither does the connection to a lost remote node.
+            # Any other clone survives without the lost node's instance.
             elsewhere = was.total() - sum(was[node] for node in lost_nodes)
             needed = was.total() if service.resource in unique else max(1, elsewhere)
             is_short = bool(was) and now.total() < needed
-            if is_short and service.resource not in {self.node, *self.before.devices}:
+            if is_short and service.resource not in no_services:
                 rest = f" ({now.total()} of {was.total()} left)" if now else ""
                 effects.stays_down.append(f"{service}{rest}")
                 effects.down.append(service)

@@ -66,6 +66,7 @@ def list_obstacles(cluster: StartingPoint, cib: Element, lost: str = "") -> list
     obstacles = [
         *_list_options(cluster, cib),
         *_list_meta_attributes(cib),
+        *_list_unique_clones(cib),
         *_list_node_states(cluster, cib, lost),
         *_list_failures(cluster, cib),
         *_list_promotion_scores(cluster, cib, lost),
@@ -136,6 +137,31 @@ def _list_meta_attributes(cib: Element) -> Iterator[Obstacle]:
                 )
 
 
+def _list_unique_clones(cib: Element) -> Iterator[Obstacle]:
+    """Yield the clones whose instances differ, so that a node must take over a further one."""
+    for clone in cib.iterfind("configuration/resources/clone"):
+        name = clone.get("id", "")
+        meta = configuration.get_pairs(clone, "meta_attributes")
+        if (
+            parse_boolean(meta.get("globally-unique", ""))
+            or parse_score(meta.get("clone-node-max")) > 1
+        ):
+            yield Obstacle(
+                "capacity",
+                f"clone-node-max lets no node take a further instance of the unique clone {name}",
+                "Raise clone-node-max, or set globally-unique=false if its instances are alike.",
+                resources=frozenset(configuration.list_ids(clone)),
+                change=partial(_allow_more_instances, clone_id=name),
+            )
+
+
+def _allow_more_instances(cib: Element, clone_id: str) -> None:
+    for clone in configuration.select(cib, "configuration//clone[@id=$id]", id=clone_id):
+        for pair in clone.findall("meta_attributes/nvpair[@name='clone-node-max']"):
+            scheduler.remove(pair)
+        scheduler.set_meta(clone, {"clone-node-max": "1000"})
+
+
 def _list_node_states(cluster: StartingPoint, cib: Element, lost: str) -> Iterator[Obstacle]:
     """Yield the nodes that are offline, in standby, in maintenance or unhealthy."""
     online = cluster.online_machines
@@ -156,6 +182,8 @@ def _list_node_states(cluster: StartingPoint, cib: Element, lost: str) -> Iterat
             elif name == "standby" and parse_boolean(value):
                 text, repair = f"{node} is in standby", repairs.end_standby(node)
                 yield Obstacle("node state", text, repair=repair, elements=elements)
+            elif name == "shutdown" and value != "0":
+                yield Obstacle("node state", f"{node} is shutting down", elements=elements)
             elif name.startswith("#health") and value not in ("green", "0"):
                 advice = f"Mend what {name} reports on {node}, and then reset that attribute."
                 text = f"{name} of {node} is {_show(value)}"

@@ -82,7 +82,11 @@ def list_down_now(cluster: StartingPoint) -> list[Service]:
             continue
         if name not in running:
             down.append(Service(name))
-        elif configuration.is_promotable(resource) and name not in promoted:
+        elif (
+            resource.tag == "primitive"
+            and configuration.is_promotable(resource)
+            and name not in promoted
+        ):
             down.append(Service(name, promoted=True))
     return down
 

@@ -186,6 +186,7 @@ CASES = {
         SOUND + MAIL + "clone Each Mail meta globally-unique=true clone-node-max=1",
         "stays-down",
         ALL,
+        "clone-node-max lets no node",
     ),
     # A pair
     "fencing is off on a pair": Case(
