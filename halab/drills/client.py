@@ -1,5 +1,7 @@
 """The client of a drill or a probe: the course's page, a user's URL, or a user's command."""
 
+import re
+from contextlib import suppress
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 
@@ -53,6 +55,22 @@ class ClientOptions:
     def is_default(self) -> bool:
         """Whether the client asks for the course's page."""
         return not (self.target or self.expect or self.command)
+
+    def find_address(self, lab: Lab) -> IPv4Address:
+        """Return the address that the client asks, by default the course's virtual IP.
+
+        A command asks the first address in its text that is in the lab's subnet, and belongs
+        neither to a node nor to the lab host. Raises UsageError for a wrong target.
+        """
+        if self.target:
+            return Target.parse(lab, self.target).address
+        fixed = {lab.settings.host_address, *(node.identity.address for node in lab)}
+        for word in re.findall(r"\b\d+(?:\.\d+){3}\b", self.command or ""):
+            with suppress(ValueError):
+                address = IPv4Address(word)
+                if address in lab.settings.subnet and address not in fixed:
+                    return address
+        return lab.virtual_ip
 
     def make_client(self, lab: Lab, address: IPv4Address) -> Client:
         """Return a new client of the service at this address. Raises UsageError."""

@@ -16,12 +16,18 @@ TIMEOUT = 5
 TIMED_OUT = (124, 137)
 #: Runs a command with the counter in $N, and in root's own environment.
 RUN = f"N=%s timeout --kill-after=1 {TIMEOUT} bash -c %s </dev/null"
-#: Reads numbers, and prints those for which a command fails three times.
+#: Seconds after which halab stops looking for further lost writes, once it has found one. Many
+#: commands only give up on a missing write after a timeout, so counting them all could take hours.
+COUNTING_TIME = 60
+#: Reads numbers, and prints those for which a command fails three times. If its time is up before
+#: the last number, it prints "unchecked".
 LIST_MISSING = f"""while read -r number; do
+    if test -n "$has_loss" && test $SECONDS -ge %s; then echo unchecked; cat >/dev/null; break; fi
     for try in 1 2 3; do
         N=$number timeout --kill-after=1 {TIMEOUT} bash -c %s </dev/null &>/dev/null && continue 2
     done
     echo $number
+    has_loss=yes
 done"""
 
 _last_number = 0
@@ -44,12 +50,14 @@ class CommandClient:
 
     Attributes:
         acknowledged: the numbers with which `command` has succeeded.
+        has_unchecked_writes: the last search for lost writes has found some, and ended early.
     """
 
     def __init__(self, lab: Lab, address: IPv4Address, command: str, verify: str = "") -> None:
         self._command, self._verify = command, verify
         self.node = _choose_bystander(lab, address)
         self.acknowledged: list[int] = []
+        self.has_unchecked_writes = False
 
     def ask(self, timeout: float = TIMEOUT) -> Reply:
         """Run the command once. It has its own time limit, whatever `timeout` says."""
@@ -85,14 +93,16 @@ class CommandClient:
 
     def _list_missing(self, numbers: list[int]) -> list[int]:
         lines = "".join(f"{number}\n" for number in numbers).encode()
+        timeout = 2 * COUNTING_TIME + TIMEOUT * len(numbers)  # each run may take its full time
         try:
             result = self.node.run(
-                LIST_MISSING, self._verify, input=lines, timeout=60 + len(numbers), login=True
+                LIST_MISSING, COUNTING_TIME, self._verify, input=lines, timeout=timeout, login=True
             )
         except HalabError:
             result = None
         if result is None or not result.ok:
             raise StudentError(f"the command of `--verify` did not finish on {self.node.name}")
+        self.has_unchecked_writes = "unchecked" in result.stdout.split()
         return [int(word) for word in result.stdout.split() if word.isdigit()]
 
     def _hide_command(self, line: str) -> str:

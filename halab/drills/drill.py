@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from threading import Event
 
+from halab.access.addresses import Sight
 from halab.cluster import fencing
 from halab.cluster.clock import ClockStepped
 from halab.core import progress_events
@@ -155,7 +156,10 @@ def run_on_holder(
         try:
             with fault.inject(victim, service):
                 progress_events.report_step(f"{name} on {victim.name}: waiting for the service")
-                problems += _wait_for_service(probe, fault, victim, service, hold, limit)
+                may_reboot = is_fencing_on and fault.breaks.may_fence
+                problems += _wait_for_service(
+                    probe, fault, victim, service, hold, limit, may_reboot
+                )
                 probe.mark("undone")
                 reader.read(skip=victim if fault.breaks.may_fence else None)
                 progress_events.report_step(f"undoing {name}, and waiting for the cluster")
@@ -172,11 +176,10 @@ def run_on_holder(
         if error and not (effects.failed or effects.hanging):
             raise error if isinstance(error, LabError) else LabError(error.one_line)
         if verdict.has_come_back(probe.history):
-            servers = {sample.node for sample in probe.history.samples}
-            if fault.expected_on == "another" and not is_race and servers <= {victim.name, None}:
-                problems.append(f"no other node took over from {victim.name}")
             if problem := drill_repair.wait_for_answer(lab, service, within="fact"):
                 problems.append(f"after the fault was undone, the client got {problem}")
+        elif fault.breaks is Breaks.SERVICE:
+            problems += service.describe_missing_monitors()
         problem_left = repair_service(lab, service, home=victim)
     if problem_left:
         problems.append(f"the cluster has not recovered: {problem_left}")
@@ -192,6 +195,7 @@ def run_on_holder(
         fault.breaks,
         limit=limit,
         is_race=is_race,
+        needs_takeover=fault.expected_on == "another",
         further_problems=tuple(problems),
     )
     return DrillResult(measurement, history, judged, problem_left)
@@ -216,17 +220,32 @@ def is_fencing_enabled(lab: Lab) -> bool:
 
 
 def _wait_for_service(
-    probe: Probe, fault: Entry, victim: Node, service: Service, hold: float, limit: float | None
+    probe: Probe,
+    fault: Entry,
+    victim: Node,
+    service: Service,
+    hold: float,
+    limit: float | None,
+    may_reboot: bool,
 ) -> list[str]:
     """Wait until the service is back, and `hold` seconds more. Return what remains of the fault.
 
-    A service that does not come back is no error here, because the verdict says so.
+    A service that does not come back is no error here, because the verdict says so. With
+    `may_reboot`, the cluster may fence the victim, which can then get the service back.
     """
     injected_at = probe.clock
 
+    def serves_anew() -> bool:
+        """Tell whether the service has answered since the victim first lacked the address."""
+        for observation in probe.history.observations:
+            if observation.at > injected_at and observation.seen[victim.name] is Sight.NOT_HELD:
+                return bool(probe.since(observation.at))
+        return False
+
     def is_back() -> bool:
         server = probe.since(injected_at)
-        if not server or (fault.expected_on == "another" and server == victim.name):
+        must_move = fault.expected_on == "another" and server == victim.name
+        if not server or (must_move and not (may_reboot and serves_anew())):
             return False
         return not fault.describe_rest(victim, service)
 

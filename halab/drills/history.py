@@ -70,6 +70,7 @@ class History:
         answer: what the client asks for, such as a page.
         writes: how many writes of a user's command the service has acknowledged.
         lost_writes: the numbers of those that it lacked afterwards; None if nobody has looked.
+        has_unchecked_writes: halab found some lost, and the rest would have taken too long.
     """
 
     samples: list[Sample] = field(default_factory=list)
@@ -84,6 +85,12 @@ class History:
     answer: str = "page"
     writes: int = 0
     lost_writes: list[int] | None = None
+    has_unchecked_writes: bool = False
+
+    def describe_lost_writes(self) -> str:
+        """Count the lost writes in words, such as "2 of 90 acknowledged writes"."""
+        count = f"{len(self.lost_writes or ())} of {self.writes} acknowledged writes"
+        return f"at least {count}" if self.has_unchecked_writes else count
 
     @property
     def fault_at(self) -> float:

@@ -53,7 +53,8 @@ class Probe:
         command: a shell command that asks instead, with a counter in $N. It runs on a node that
             does not hold the address at first, and one run follows the other.
         verify: a shell command that looks for the write number $N at the end of the block.
-        address: the address whose holders count; by default the target's, or the virtual IP.
+        address: the address whose holders count; by default the one in the target or the command,
+            or else the virtual IP.
     """
 
     def __init__(
@@ -72,7 +73,7 @@ class Probe:
     ) -> None:
         self._lab = lab
         self._options = ClientOptions(target, expect, command, verify)
-        self.address = Target.parse(lab, target).address if target else address or lab.virtual_ip
+        self.address = address if address and not target else self._options.find_address(lab)
         self._client = self._options.make_client(lab, self.address)
         self.url = self._options.describe(lab, self.address)
         self.every = every
@@ -124,6 +125,7 @@ class Probe:
             self.history.writes = len(self._client.acknowledged)
             with suppress(StudentError):  # `lost_writes` stays None, which means unknown
                 self.history.lost_writes = self._client.find_lost_writes()
+                self.history.has_unchecked_writes = self._client.has_unchecked_writes
 
     def mark(self, text: str) -> float:
         """Record that something was done now; return the time (s). The first mark is the fault."""

@@ -9,7 +9,7 @@ from halab.cluster import effective, pacemaker, resource_tree, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.errors import UsageError, make_unknown_name_error
 from halab.drills.client import Client, ClientOptions
-from halab.drills.target import PATIENCE, Target
+from halab.drills.target import PATIENCE
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
@@ -43,6 +43,14 @@ class Service:
         """Use the service once, with patience. Return what was wrong; empty if nothing was."""
         return self.make_client(lab).ask(PATIENCE).problem
 
+    def describe_missing_monitors(self) -> list[str]:
+        """Return a sentence for each of the service's resources that the cluster never checks."""
+        return [
+            f"{name} has no monitor, so the cluster does not notice when it fails"
+            for name in self.resources
+            if not self.definitions[name].monitors
+        ]
+
 
 def find_service(
     node: Node, names: Sequence[str], client: ClientOptions, processes: Sequence[str] = ()
@@ -50,7 +58,7 @@ def find_service(
     """Complete what the user has said about a service, from the CIB on a node.
 
     Either the resources or the target are enough, unless halab would have to guess. Without both,
-    the service is the one at the course's virtual IP. Raises UsageError.
+    the service is at the address in the command, or at the course's virtual IP. Raises UsageError.
     """
     lab, cib = node.lab, pacemaker.cib(node)
     definitions = effective.resources(node, cib, node.name)
@@ -66,7 +74,7 @@ def find_service(
 
     service_name = " and ".join(names)
     if client.target or not primitives:  # we know the address, and look for its resource
-        address = Target.parse(lab, client.target).address if client.target else lab.virtual_ip
+        address = client.find_address(lab)
         matching_resources = [name for name in addresses if addresses[name] == str(address)]
         if not matching_resources:
             whose = f"moves with {service_name}" if primitives else "the cluster manages"

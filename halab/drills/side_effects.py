@@ -21,6 +21,12 @@ UNEXPECTED_RESULT = re.compile(
     r"Unexpected result \((?P<result>.*)\) was recorded for (?P<task>\S+) "
     r"of (?P<resource>\S+) on (?P<node>\S+) at "
 )
+#: Its line for a resource that runs more than once (lib/pacemaker/pcmk_sched_primitive.c).
+MULTIPLY_ACTIVE = re.compile(
+    r"(?P<standard>\S+) resource (?P<resource>\S+) (?:might be|is) active on \d+ nodes"
+)
+#: Its line for a planned move, such as `Move  ShopIP  ( a -> b )`.
+PLANNED_MOVE = re.compile(r"\bMove +(?P<resource>\S+) +\( *(?P<source>\S+) -> \S+ *\)")
 JOURNAL = "journalctl --quiet --no-pager --output=cat --since=@%s"
 #: The status of an action that has begun and not ended (PCMK_EXEC_PENDING).
 PENDING = "-1"
@@ -53,11 +59,15 @@ class SideEffects:
         failed: the actions that have failed.
         hanging: the actions that had not ended when halab looked last.
         fencings: the finished attempts to fence a node.
+        multiply_active: the resources that the cluster has found running on several nodes.
+        address_sent_from: the nodes from which the cluster has planned to move the address away.
     """
 
     failed: list[Action] = field(default_factory=list)
     hanging: list[Action] = field(default_factory=list)
     fencings: list[fencing.Event] = field(default_factory=list)
+    multiply_active: set[str] = field(default_factory=set)
+    address_sent_from: set[str] = field(default_factory=set)
 
 
 class SideEffectReader:
@@ -73,7 +83,10 @@ class SideEffectReader:
         nodes = [node for node in self._lab if node is not skip and node_repair.is_reachable(node)]
         for node in nodes:
             with suppress(HalabError):
-                self._add_failures(parse_scheduler_log(self._read_journal(node, "schedulerd")))
+                log = self._read_journal(node, "schedulerd")
+                self._add_failures(parse_scheduler_log(log))
+                self.effects.multiply_active |= parse_multiply_active(log)
+                self.effects.address_sent_from |= parse_sources(log, self._service.resources[0])
         for node in nodes:
             with suppress(HalabError):  # without pacemaker, ask the next node
                 self._read_cluster(node)
@@ -129,6 +142,23 @@ def parse_scheduler_log(text: str) -> list[Action]:
         resource = resource_tree.strip_instance_number(line["resource"])
         actions.append(Action(resource, line["task"], line["node"], line["result"]))
     return actions
+
+
+def parse_multiply_active(text: str) -> set[str]:
+    """Return the resources that pacemaker-schedulerd's log calls active on several nodes.
+
+    Fence devices are left out, because a second copy of one does no harm.
+    """
+    return {
+        resource_tree.strip_instance_number(line["resource"])
+        for line in MULTIPLY_ACTIVE.finditer(text)
+        if line["standard"] != "stonith"
+    }
+
+
+def parse_sources(text: str, resource: str) -> set[str]:
+    """Return the nodes from which pacemaker-schedulerd's log plans to move a resource away."""
+    return {line["source"] for line in PLANNED_MOVE.finditer(text) if line["resource"] == resource}
 
 
 def parse_failures(status: Element) -> list[Action]:

@@ -55,6 +55,7 @@ def judge(
     *,
     limit: float | None = None,
     is_race: bool = False,
+    needs_takeover: bool = False,
     further_problems: tuple[str, ...] = (),
 ) -> Verdict:
     """Judge a drill from its history, whose last mark is the end of the fault.
@@ -62,6 +63,7 @@ def judge(
     Args:
         limit: the longest acceptable outage in seconds.
         is_race: the fault has cut a pair of nodes in two, so that either one may be fenced.
+        needs_takeover: after this fault, the cluster must move the service to another node.
         further_problems: sentences about what else has gone wrong.
     """
     may_be_fenced = {measurement.victim} if breaks.may_fence else set()
@@ -93,9 +95,19 @@ def judge(
         problems.append(f"{holders} both held the address for {measurement.double:.1f} s{cause}")
     if history.lost_writes:
         problems.append(
-            f"the service has lost {len(history.lost_writes)} of {history.writes} acknowledged "
-            f"writes, the first one with N={history.lost_writes[0]}"
+            f"the service has lost {history.describe_lost_writes()}, "
+            f"the first one with N={history.lost_writes[0]}"
         )
+    victim = measurement.victim
+    if needs_takeover and not is_race and has_come_back(history) and history.servers == [victim]:
+        # If another node has held the address, it has had its chance to answer.
+        if history.holders == [victim] and _has_overtaken_the_move(effects, victim):
+            # That is no failure by itself, but the node may have come back with old data.
+            (problems if history.lost_writes else events).append(
+                f"{victim} rebooted before another node had taken over, and got the service back"
+            )
+        else:
+            problems.append(f"no other node took over from {victim}")
     problems += further_problems
     if problems:
         return Verdict("failed", tuple(problems), tuple(events))
@@ -119,6 +131,11 @@ def sort_side_effects(
         log = f"; its log says: {action.log}" if action.log and sentences is problems else ""
         sentences.append(f"{action} failed ({action.result}){log}")
     problems += [f"{action} does not end" for action in effects.hanging]
+    for resource in sorted(effects.multiply_active):
+        problems.append(
+            f"the cluster found {resource} running on several nodes at once; "
+            "does systemd also start it at boot? `systemctl is-enabled` tells"
+        )
     for event in effects.fencings:
         is_explained = event.status == "success" and event.target in may_be_fenced
         (events if is_explained else problems).append(_describe_fencing(event))
@@ -151,6 +168,12 @@ def _is_explained(action: Action, breaks: Breaks, victim: str) -> bool:
     if breaks is Breaks.SERVICE:  # a dead primary cannot be demoted in order, but it can be stopped
         return action.task != "stop"
     return breaks.may_fence
+
+
+def _has_overtaken_the_move(effects: SideEffects, victim: str) -> bool:
+    """Tell whether the cluster has fenced the victim, and had begun to move the service away."""
+    fenced = {event.target for event in effects.fencings if event.status == "success"}
+    return victim in fenced and victim in effects.address_sent_from
 
 
 def _describe_fencing(event: fencing.Event) -> str:

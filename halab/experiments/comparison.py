@@ -74,7 +74,7 @@ def describe_outage(history: History) -> str:
     else:
         text = f"{subject} was never gone, and {server} serves it now."
     if history.lost_writes is not None:
-        text += f" It has lost {len(history.lost_writes)} of {history.writes} acknowledged writes."
+        text += f" It has lost {history.describe_lost_writes()}."
     if history.watched and history.doubles:
         holders = history.observations[-1].holders
         if len(holders) > 1:

@@ -19,6 +19,8 @@ server {
 END
 sed -i 's/^bind .*/bind 0.0.0.0/; s/^protected-mode yes/protected-mode no/' /etc/redis/redis.conf
 echo 'repl-diskless-sync-delay 0' >> /etc/redis/redis.conf
+# The agent promotes a fenced primary again if it is back first, so its disk needs every write.
+echo 'appendonly yes' >> /etc/redis/redis.conf
 cat > /usr/local/bin/redis-server <<'END'
 #!/bin/sh
 test -e /etc/redis/hang && exec sleep 600

@@ -32,10 +32,17 @@ def make_history(answers="aa...bbbbb", holders=("a", "b")):
     return history
 
 
-def judge_drill(fault="power-cut", history=None, limit=None, **effects):
+def judge_drill(fault="power-cut", history=None, limit=None, needs_takeover=False, **effects):
     history = history or make_history()
     measurement = drill._measure(history, fault, True)
-    return judge(history, measurement, SideEffects(**effects), FAULTS[fault].breaks, limit=limit)
+    return judge(
+        history,
+        measurement,
+        SideEffects(**effects),
+        FAULTS[fault].breaks,
+        limit=limit,
+        needs_takeover=needs_takeover,
+    )
 
 
 def make_fencing(target, status="success"):
@@ -63,6 +70,15 @@ def test_a_clean_failover_passes():
         ({"history": WITH_SLOW_FAILBACK, "limit": 5}, "gone again for 7.0 s"),
         ({"history": make_history(holders=("a", "ab", "b"))}, "a and b both held"),
         ({"history": replace(make_history(), writes=9, lost_writes=[7])}, "lost 1 of 9"),
+        (
+            {
+                "history": replace(
+                    make_history(), writes=9, lost_writes=[7], has_unchecked_writes=True
+                )
+            },
+            "lost at least 1 of 9",
+        ),
+        ({"multiply_active": {"Cache"}}, "found Cache running on several nodes"),
         ({"fencings": [make_fencing("b")]}, "the cluster fenced b"),
         ({"fencings": [make_fencing("a", "failed")]}, "could not fence a"),
         ({"fault": "standby", "fencings": [make_fencing("a")]}, "the cluster fenced a"),
@@ -92,6 +108,45 @@ def test_a_fault_explains_only_its_own_effects(fault, task, node, passes):
     assert passes or verdict.reasons == (
         f"the {task} of App on {node} failed (error); its log says: no key",
     )
+
+
+@pytest.mark.parametrize(
+    ("fenced", "sent_from", "lost", "passes", "words"),
+    [
+        ("a", "a", [], True, "a rebooted before another node had taken over"),
+        ("a", "a", [7], False, "a rebooted before another node had taken over"),
+        ("a", "", [], False, "no other node took over from a"),
+        ("", "a", [], False, "no other node took over from a"),
+    ],
+)
+def test_a_fenced_node_may_get_the_service_back(fenced, sent_from, lost, passes, words):
+    history = replace(make_history("aa...aaaaa", ("a", "", "a")), writes=9, lost_writes=lost)
+    verdict = judge_drill(
+        "paused",
+        history,
+        needs_takeover=True,
+        fencings=[make_fencing(name) for name in fenced],
+        address_sent_from=set(sent_from),
+    )
+    assert verdict.passed is passes
+    assert words in (verdict.events if passes else verdict.reasons)[-1]
+
+
+def test_a_return_does_not_excuse_a_node_that_held_the_address_without_answering():
+    history = make_history("aa...aaaaa", ("a", "b", "a"))
+    effects = {"fencings": [make_fencing("a")], "address_sent_from": {"a"}}
+    verdict = judge_drill("paused", history, needs_takeover=True, **effects)
+    assert verdict.reasons == ("no other node took over from a",)
+
+
+def test_second_copies_and_planned_moves_come_from_the_schedulers_log():
+    log = """ error: systemd resource Cache might be active on 2 nodes (attempting recovery)
+ error: stonith resource Fencing might be active on 2 nodes (attempting recovery)
+ notice: Actions: Move       ClusterIP     ( a -> b )
+ notice: Actions: Move       RedisIP       (         b -> c )
+"""
+    assert side_effects.parse_multiply_active(log) == {"Cache"}
+    assert side_effects.parse_sources(log, "RedisIP") == {"b"}
 
 
 def test_failed_actions_come_from_crm_mon(captured):
