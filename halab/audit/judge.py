@@ -201,6 +201,8 @@ def _list_not_judged(
         not_judged.append(f"{join_names(stopped)}, which somebody has stopped with target-role")
     for outage in elsewhere:
         not_judged.append(f"{outage.names}, because {outage.cause.text}")
+    if not losses:
+        not_judged.append("any loss, because each node is offline or unclean")
     for loss in losses:
         if loss.transitions and not loss.transitions[-1].is_at_rest:
             not_judged.append(f"the loss of {loss.node}, after which the cluster finds no rest")

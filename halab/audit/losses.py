@@ -12,7 +12,6 @@ from typing import NamedTuple
 from halab.audit.simulation import (
     Instance,
     Outcome,
-    Refused,
     name_of,
     simulate_until_rest,
 )
@@ -130,8 +129,6 @@ def simulate_losses(
 ) -> list[Loss]:
     """Return the loss of each node that is online. Raises Refused."""
     nodes = cluster.online_machines
-    if not nodes:
-        raise Refused("none of its nodes is online")
 
     def simulate(node: str) -> Loss:
         report_progress(f"simulating the loss of {node} ({nodes.index(node) + 1} of {len(nodes)})")

@@ -10,6 +10,7 @@ from halab.cluster.pacemaker import Element
 from halab.core.shell import Shell
 from halab.core.template import render
 
+HEADINGS = ("fenced", "moves", "restarts", "stays down", "not survived, because")
 #: What holds for every simulation.
 GENERAL_NOTES = [
     "We assumed that every fencing, start and stop succeeds, and that agents change no attributes, "
@@ -36,14 +37,11 @@ class Row:
     @property
     def columns(self) -> dict[str, list[str]]:
         """Heading -> the entries under it, safe for a terminal."""
-        columns = {
-            "fenced": self.fenced,
-            "moves": self.moves,
-            "restarts": self.restarts,
-            "stays down": self.stays_down,
-            "not survived, because": self.reasons,
+        columns = self.fenced, self.moves, self.restarts, self.stays_down, self.reasons
+        return {
+            heading: list(map(escape_controls, texts))
+            for heading, texts in zip(HEADINGS, columns, strict=True)
         }
-        return {heading: list(map(escape_controls, texts)) for heading, texts in columns.items()}
 
 
 @dataclass(frozen=True)
@@ -72,7 +70,7 @@ class Table:
         return f"{self.format_rows()}\n{self.format_notes()}"
 
     def _repr_html_(self) -> str:
-        table = [["if we lose", *self.rows[0].columns]]
+        table = [["if we lose", *HEADINGS]]
         for row in self.rows:
             *effects, reasons = ("\n".join(texts) for texts in row.columns.values())
             table.append([row.title, *(text or "nothing" for text in effects), reasons])
