@@ -173,6 +173,8 @@ def test_a_replica_whose_start_hangs_fails_and_no_daemon_is_restarted(redis):
 def test_writes_that_no_replica_has_are_counted_as_lost(redis):
     # Replication lags, as over a slow link: the primary's data does not reach the replicas.
     rule = "priority 100 from $(hostname -I | cut -d' ' -f1) ipproto tcp sport 6379 blackhole"
-    with mistake(redis, f"ip rule add {rule}", "ip rule del priority 100 || true"):
+    place = ssh(redis, "crm_resource --locate --resource RedisIP")
+    primary = [node for node in NODES if node in place]
+    with mistake(redis, f"ip rule add {rule}", "ip rule del priority 100 || true", primary):
         done = drill(redis, "power-cut", "--command", services.WRITE, *VERIFY)
     assert done.status == 1 and "acknowledged writes, the first one with N=" in done.stdout
