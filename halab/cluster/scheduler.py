@@ -155,6 +155,15 @@ def compute_graph(node: Shell, cib: Element, *options: str) -> Element:
     return pacemaker.parse(_run_crm_simulate(node, cib, command, *options), "transition_graph")
 
 
+def has_work(node: Shell, cib: Element) -> bool:
+    """Tell whether pacemaker would do anything on a node. Raises as `compute_graph` does.
+
+    Pseudo events only order other actions, and with a placement strategy every graph has some.
+    """
+    actions = compute_graph(node, cib).iterfind("synapse/action_set/*")
+    return any(action.tag != "pseudo_event" for action in actions)
+
+
 def apply_transition(node: Shell, cib: Element, *options: str) -> Element:
     """Return the CIB as it would be after the transition, if every operation succeeded.
 

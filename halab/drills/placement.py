@@ -144,4 +144,4 @@ def _would_leave(node: Node) -> bool:
     for constraint in cib.findall("./configuration/constraints/rsc_location"):
         if constraint.get("id", "").startswith(BAN):
             scheduler.remove(constraint)
-    return len(scheduler.compute_graph(node, cib)) > 0
+    return scheduler.has_work(node, cib)

@@ -111,7 +111,7 @@ def is_at_rest(node: Node) -> bool:
 
     `crm_resource --wait` asks the same, but always sleeps for two seconds first.
     """
-    return pacemaker.idle(node) and not len(scheduler.compute_graph(node, pacemaker.cib(node)))
+    return pacemaker.idle(node) and not scheduler.has_work(node, pacemaker.cib(node))
 
 
 def wait_until_at_rest(node: Node, within: str | float = "resource") -> None:

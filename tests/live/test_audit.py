@@ -5,6 +5,7 @@ import json
 import subprocess
 import sys
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 from lxml import etree
@@ -12,11 +13,12 @@ from lxml import etree
 from halab.audit import agents, crm_text, saved_cib, votes
 from halab.audit.findings import KINDS
 from halab.audit.judge import audit
+from halab.cluster import scheduler
 from halab.core.errors import UsageError
 from halab.core.settings import load
 from halabctl.checker.image_shell import ImageShell
 from halabctl.root_side.images.root_file_system import Image
-from tests.live.audit_cases import CASES, PAIR, SBD, SOUND, WEB, Case, device
+from tests.live.audit_cases import CASES, PAIR, SBD, SOUND, WEB, Case, device, unchanged
 
 
 @pytest.fixture(scope="module")
@@ -64,6 +66,12 @@ def test_a_corosync_conf_replaces_the_assumed_votes(shell, quorum, fatal):
     cib = CASES["a random delay"].make_cib(shell)
     report = audit(shell, cib, corosync_options=votes.parse_conf(conf, "corosync.conf"))
     assert report.fatal_nodes == fatal and "We assumed one vote" not in repr(report)
+
+
+def test_a_cluster_with_a_placement_strategy_comes_to_rest(shell):
+    cib = replace(CASES["no capacity"], status=unchanged).make_cib(shell)
+    assert len(scheduler.compute_graph(shell, cib)) and not scheduler.has_work(shell, cib)
+    assert scheduler.has_work(shell, scheduler.copy_with_stopped(cib, "Web"))
 
 
 def test_a_node_that_still_joins_is_not_in_standby(shell):
