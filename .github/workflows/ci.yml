@@ -32,7 +32,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [lengthy, chapters, lessons, incidents, term, grades, faults, drills, kept, branches, machine, browser, labs]
+        part: [lengthy, chapters, lessons, incidents, term, grades, faults, drills, audit, kept, branches, machine, browser, labs]
     env:
       REQUIRE_LABS: 1
       PART: ${{ matrix.part }}

@@ -18,7 +18,14 @@ from halab.lab.observations import Observation
 
 story = manifests.import_course_module(CHECKS / "common/drill_progress.py")
 Writer = manifests.import_course_module(CHECKS / "ch12_database/writer.py").Writer
-LAB = SimpleNamespace(virtual_ip="127.0.0.1")
+
+
+class LabWithoutNodes(list):
+    virtual_ip = "127.0.0.1"
+    settings = SimpleNamespace(host_address="127.0.0.2")
+
+
+LAB = LabWithoutNodes()
 
 
 @pytest.fixture
