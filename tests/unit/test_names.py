@@ -108,8 +108,10 @@ def test_the_page_for_checks_is_short_and_covers_most_imports_of_our_checks():
     for path in set(CHECKS.rglob("*.py")) - set(CHECKS.rglob("experiments.py")):  # no check's code
         for node in ast.walk(ast.parse(path.read_text())):
             if isinstance(node, ast.ImportFrom) and (node.module or "").startswith("halab"):
+                if node.module.startswith(("halab.audit", "halab.cluster.fence_device")):
+                    continue  # the chapters' own code, which they share with `halab audit`
                 covered += [f"{node.module}.{one.name}" in names for one in node.names]
-    assert sum(covered) > len(covered) * 0.65
+    assert sum(covered) > len(covered) * 2 / 3
     assert len(rows(*CHECK)) <= 32
 
 
