@@ -174,7 +174,7 @@ def page(measured: Sequence[Measurement], about: dict) -> str:
         "measured.md.j2",
         drills=len(measured),
         about=about,
-        versions=", ".join(versions),
+        versions=" and ".join(versions),
         observations=sum(one.looks for one in measured),
         pause=f"{longest_pause:.1f}",
         unknown=sum(one.unknown for one in measured),

@@ -14,11 +14,14 @@ RESULT = Path(__file__).with_name("RESULT.json")
 PAGE = ROOT / "docs" / "speed.md"
 TEXT = """# Speed and memory
 
-These times are for three containers as nodes on {cores} cores, with our solutions and without any
-reading or typing. The first run also installs software and builds the image of the nodes, which
-adds a few minutes. To repeat the measurements, run `make bench` as root on an idle machine.
-On a shared machine, the same code can take a third longer on another day, so compare with another
-checkout by running `make bench OTHER=FOLDER`.
+We measured these figures on a machine with {machines}.
+The nodes are three containers, and the chapters run with our solutions, so no time includes reading
+or typing. The first run also installs software and builds the image of the nodes, which adds a few
+minutes.
+
+To repeat the measurements, run `make bench` as root on an idle machine. On a shared machine, the
+same code can take a third longer on another day. So to see what a change does to the speed, run
+`make bench OTHER=FOLDER`, which measures two checkouts in turn.
 
 ## Commands and memory
 
@@ -43,20 +46,20 @@ read the result of an incident's own check. In chapter 09, they cover the items 
 
 ## Other waits
 
+We timed each of these waits once, while two other labs ran. `make bench` does not renew them.
+
 | what | small case | large case |
 |---|---|---|
 | `halab lab` until JupyterLab answers | 6 s, empty lab | 28 s, stopped cluster of chapter 07 |
 | a chapter's first cell, on the right cluster | 1.3 s for chapter 05 | 0.7 s for chapter 10 |
 | bringing a kept cluster back | 14 s for chapter 05 | 21 s for chapter 07, after an incident |
 
-An incident starts in 25 s from a snapshot, and the check of an untouched one takes 3 s. We timed
-each of these once, on 2027-01-06, beside two other labs on 2 cores.
+An incident starts in 25 s from a snapshot, and its check takes 3 s if you have changed nothing.
 
 ## Whole classes
 
 Two labs on two cores grade 15 hand-ins of chapters 01 to 07 per hour, with 350 s of processor time
-each. We timed `halab grade` on two hand-ins, one of them with mistakes, on 2027-01-06 at d6a02a81.
-In a pair on quiet cores, that took 478 s, and halab 0.7 took 739 s: 1.55 times as long.
+each. For this figure, we timed `halab grade` once on two hand-ins, one of them with mistakes.
 
 The table shows how grading scales. Each student hands in chapters 01 to 05 with our solutions.
 With Dask, two workers on the same machine share the labs, and connect over TLS.
@@ -70,35 +73,35 @@ With Dask, two workers on the same machine share the labs, and connect over TLS.
 - *Got a wrong verdict* counts hand-ins in which any check did not pass.
 
 One lab already keeps about one core busy, so two cores cannot give a speed-up of much more than 2.
-A class with mistakes takes longer, because halab builds a new cluster after a chapter with lost
-points. We have not measured a machine with more cores.
+A class with mistakes takes longer, because a chapter that has lost points gets a [second
+pass](grading.md#one-mistake-costs-one-exercise), and the next chapter needs a new cluster. We have
+not measured a machine with more cores.
 """
 
 
 def text(result: dict[str, Any]) -> str:
     """The page for a result, as `tests.bench` records it."""
     runs, classes = verdict_table.load(), class_table.load()
+    conditions = [result["about"], *(run.about for run in [*runs.values(), *classes])]
     return TEXT.format(
-        cores=result["about"]["cores"],
-        result=with_rounds(table.markdown(result["figures"]), result),
-        chapters=dated(verdict_table.markdown(runs), *(run.about for run in runs.values())),
-        classes=dated(class_table.markdown(classes), *(run.about for run in classes)),
+        machines=describe_machines(conditions),
+        result=describe_commands(result),
+        chapters=verdict_table.markdown(runs),
+        classes=class_table.markdown(classes),
     )
 
 
-def dated(shown: str, *abouts: dict[str, Any]) -> str:
-    """Add to a table when, on which machine and at which commits it was measured."""
-    commits: dict[str, set[str]] = {}
-    for about in abouts:
-        when = "Measured on {date} with {cores} cores and {memory} GB".format(**about)
-        commits.setdefault(when, set()).add(about["commit"])
-    lines = [f"{when}, at {', '.join(sorted(ids))}." for when, ids in commits.items()]
-    return "\n".join([shown, "", *lines])
+def describe_machines(conditions: list[dict[str, Any]]) -> str:
+    """Name the hardware of these runs, each kind once. Dates and commits stay in the records."""
+    kinds = {"{cores} cores and {memory} GB of memory".format(**about) for about in conditions}
+    return ", or with ".join(sorted(kinds))
 
 
-def with_rounds(shown: str, result: dict[str, Any]) -> str:
-    """Add to a table the date, the rounds and the failures of a result."""
-    parts = [f"{dated(shown, result['about'])} Rounds: {result['about']['rounds']}."]
+def describe_commands(result: dict[str, Any]) -> str:
+    """Return the table of the commands, with the number of rounds and any failures."""
+    rounds = result["about"]["rounds"]
+    method = f"Each figure comes from {rounds} {'round' if rounds == 1 else 'rounds'}."
+    parts = [method, table.markdown(result["figures"])]
     for name, reasons in result["failures"].items():
         parts.append(f"Failures of the section `{name}`: {len(reasons)}. {RESULT.name} says why.")
     return "\n\n".join(parts)

@@ -1,11 +1,13 @@
 """README, CONTRIBUTING and the pages of the book: their size, their links and their paths."""
 
+import json
 import re
 from pathlib import Path
 
 import pytest
 
 from halab.course import chapters
+from tests.bench import page as speed_page
 from tests.source import MAKEFILE
 from tools import reference
 
@@ -81,6 +83,19 @@ def test_the_figures_of_the_readme_are_those_of_the_records() -> None:
     assert f"uses {memory} of memory" in readme
     (grading,) = re.findall(r"grade \d+ hand-ins of chapters 01 to 07 per hour", speed)
     assert grading in readme
+
+
+def test_the_page_of_the_speed_is_what_the_benchmark_writes():
+    result = json.loads(speed_page.RESULT.read_text())
+    assert speed_page.PAGE.read_text() == speed_page.text(result), (
+        "run `python -m tests.bench.page`"
+    )
+
+
+@pytest.mark.parametrize("name", ["speed", "measured"])
+def test_a_page_of_figures_names_no_day_and_no_commit(name):
+    text = (ROOT / "docs" / f"{name}.md").read_text()
+    assert re.findall(r"\b\d{4}-\d\d-\d\d\b|\b[0-9a-f]{8}\b", text) == []
 
 
 def test_the_index_links_every_page_without_a_build():
