@@ -29,6 +29,7 @@ dependencies:
       - jupyterlab>=4.7,<4.8
       - libvirt-python>=9,<13
       - lxml>=5,<7
+      - markdown-it-py>=3,<5
       - matplotlib>=3.8,<4
       - nbclient>=0.10,<0.12
       - nbconvert>=7.16,<8

@@ -7,6 +7,7 @@ from nbformat.v4 import new_code_cell, new_notebook, new_output
 
 from halab.desk import _watch
 from halab.drills.history import History, Sample
+from halab.experiments.comparison import describe_outage
 from halab.grading.report import Chapter, Check, LabFacts, Report
 
 NAMES = ["05-apache", "06-drills", "07-fencing"]
@@ -19,9 +20,9 @@ LAB = LabFacts(
 def watched(label: str, *servers: str | None) -> nbformat.NotebookNode:
     """The output of a watch whose client asked once a second. The fault follows the first time."""
     samples = [Sample(sent=k, done=k, node=node) for k, node in enumerate(servers)]
-    seen = _watch._summarize_failover(History(samples, marks=[(0.5, label)]))
-    metadata = _watch._make_output_metadata(label, *seen)
-    return new_output("display_data", {"text/plain": label}, metadata=metadata)
+    history = History(samples, marks=[(0.5, label)])
+    metadata = _watch._make_output_metadata(label, *_watch._summarize_failover(history))
+    return new_output("display_data", {"text/plain": describe_outage(history)}, metadata=metadata)
 
 
 def fill(folder: Path) -> None:

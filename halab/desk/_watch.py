@@ -14,7 +14,7 @@ from halab.drills.history import History
 from halab.drills.lab_lock import lock_lab
 from halab.drills.prediction import Prediction
 from halab.experiments import run_experiment
-from halab.experiments.comparison import Row, describe_outage
+from halab.experiments.comparison import Row, describe_outage, measure_outage
 from halab.experiments.experiment import Experiment
 from halab.experiments.watch import Watch
 from halab.host import saved_clusters
@@ -96,7 +96,7 @@ def _summarize_failover(history: History) -> tuple[str | None, str | None, float
         sample.node for sample in history.samples if sample.node and sample.sent <= history.fault_at
     ]
     last_server = history.samples[-1].node if history.samples else None
-    return servers_before[-1] if servers_before else None, last_server, history.longest
+    return servers_before[-1] if servers_before else None, last_server, measure_outage(history)
 
 
 def _make_output_metadata(

@@ -56,21 +56,36 @@ def compare(fact: Fact, answer: object = None) -> Row:
     return Row("✔" if is_right else wrong_mark, fact.question, predicted, measured, fact.why)
 
 
+def measure_outage(history: History) -> float:
+    """Return the seconds without an answer that a cell and the run's page report.
+
+    An outage that began before the cell counts from the cell's fault, and one that has not ended
+    counts until the last request. Otherwise this is the longest outage.
+    """
+    answered = [sample for sample in history.samples if sample.node]
+    if not answered:
+        return history.longest
+    if not history.samples[-1].node:
+        return history.end - max(sample.done for sample in answered)
+    if all(sample.sent > history.fault_at for sample in answered):
+        return min(sample.done for sample in answered) - history.fault_at
+    return history.longest
+
+
 def describe_outage(history: History) -> str:
     """Say in a sentence or two how long the client got no answer, and who serves it now."""
     subject = "The address" if history.answer == "reply" else f"The {history.answer}"
     answered = [sample for sample in history.samples if sample.node]
     server = history.samples[-1].node if history.samples else None
+    seconds = measure_outage(history)
     if not history.servers:
         text = f"{subject} was gone before this cell, and it has not come back."
     elif not server:
-        seconds_gone = history.end - max(sample.done for sample in answered)
-        text = f"{subject} has been gone for {seconds_gone:.1f} s, and it has not come back."
+        text = f"{subject} has been gone for {seconds:.1f} s, and it has not come back."
     elif all(sample.sent > history.fault_at for sample in answered):
-        seconds_until_back = min(sample.done for sample in answered) - history.fault_at
-        text = f"{subject} was back after {seconds_until_back:.1f} s, and {server} serves it now."
+        text = f"{subject} was back after {seconds:.1f} s, and {server} serves it now."
     elif history.outages:
-        text = f"{subject} was gone for {history.longest:.1f} s, and {server} serves it now."
+        text = f"{subject} was gone for {seconds:.1f} s, and {server} serves it now."
     else:
         text = f"{subject} was never gone, and {server} serves it now."
     if history.lost_writes is not None:

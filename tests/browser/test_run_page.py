@@ -32,7 +32,7 @@ def test_a_passing_run_leads_from_its_failover_to_the_cell_and_back(page, tmp_pa
     write(tmp_path, NAMES[:1], print)
     page.goto((tmp_path / "index.html").as_uri())
     assert violations(page) == []
-    expect(page.locator("#outages tbody tr").first).to_contain_text(
+    expect(page.locator("#outages tr:has(td)").first).to_contain_text(
         "→ pacemaker02 3.0 s", use_inner_text=True
     )
     page.get_by_role("link", name="power cut").click()
@@ -40,3 +40,15 @@ def test_a_passing_run_leads_from_its_failover_to_the_cell_and_back(page, tmp_pa
     assert page.title() == NAMES[0]  # no script ran
     page.get_by_role("link", name="All results").click()
     expect(page.locator("h1")).to_contain_text("The run passed")
+
+
+def test_a_phone_shows_every_outage_without_scrolling_sideways(page, tmp_path):
+    write(tmp_path, NAMES, print)
+    page.set_viewport_size({"width": 320, "height": 640})
+    page.goto((tmp_path / "index.html").as_uri())
+    right_edges = page.locator("td").evaluate_all(
+        "cells => cells.map(cell => cell.getBoundingClientRect().right)"
+    )
+    assert page.locator("#outages td.points").count() == 3
+    assert max(right_edges) <= 320
+    assert page.evaluate("document.documentElement.scrollWidth") <= 320

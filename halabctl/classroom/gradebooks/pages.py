@@ -20,11 +20,16 @@ from halab.grading.report import SIGNS, Check
 from halab.grading.verdict_prose import mark_up_code
 from halabctl.classroom.gradebooks import tables
 from halabctl.classroom.gradebooks.class_answers import ClassAnswers, collect_answers
+from halabctl.classroom.gradebooks.inert_markdown import render_markdown
 from halabctl.classroom.gradebooks.losses import Loss, find_consequences, find_losses
 from halabctl.classroom.gradebooks.overriding import Grade
 from halabctl.classroom.hand_ins import copies
 from halabctl.classroom.job import Outcome
 from halabctl.migrations import verdict_messages
+
+#: The characters of Markdown that halab formats in one notebook, because formatting takes time.
+#: Further cells appear as they were typed.
+MAX_MARKDOWN = 500_000
 
 
 @dataclass
@@ -155,12 +160,16 @@ def render_feedback(grade: Grade, chapter_points: dict[str, float] | None = None
 def render_notebook(title: str, data: bytes) -> str:
     """Render an executed notebook as a page. Nothing in it runs, because a student wrote it."""
     try:
-        cells = []
+        cells, characters_left = [], MAX_MARKDOWN
         for cell in copies.read_copy(data).cells:
-            source = re.sub(r"(?<=;base64,)[A-Za-z0-9+/=]+", "…", cell.source)  # a diagram
-            cells.append((cell.cell_type, source, _extract_outputs(cell)))
+            if cell.cell_type == "markdown" and len(cell.source) <= characters_left:
+                characters_left -= len(cell.source)
+                cells.append(("html", render_markdown(cell.source), []))
+            else:
+                kind = "code" if cell.cell_type == "code" else "text"
+                cells.append((kind, cell.source, _extract_outputs(cell)))
     except StudentError, TypeError, AttributeError:
-        cells = [("markdown", "halab cannot read this notebook. The evidence has its file.", [])]
+        cells = [("text", "halab cannot read this notebook. The evidence has its file.", [])]
     return render("notebook.html.j2", title=title, cells=cells)
 
 

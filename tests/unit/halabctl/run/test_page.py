@@ -12,7 +12,7 @@ from halab.grading.report import Report
 from halab.host import saved_clusters
 from halabctl.cli import run_command
 from halabctl.run import page
-from tests.run_folder import NAMES, fill
+from tests.run_folder import NAMES, fill, watched
 
 
 @pytest.fixture
@@ -131,3 +131,20 @@ def test_the_page_has_every_measured_outage(run, differs, words):
     page.write(run.folder, NAMES, print)
     text = html.fromstring((run.folder / "index.html").read_text()).text_content()
     assert f"my cut {words}" in " ".join(text.split())
+
+
+@pytest.mark.parametrize(
+    "servers, words",
+    [
+        ([None, None, None, "b"], "came back on b at least 2.5 s"),
+        (["a", None, None, None, "a", None], "did not come back at least 1.0 s"),
+    ],
+)
+def test_the_page_has_the_seconds_that_the_cell_has_printed(run, servers, words):
+    output = watched("my cut", *servers)
+    cell = nbformat.v4.new_code_cell(outputs=[output])
+    nbformat.write(nbformat.v4.new_notebook(cells=[cell]), run.folder / "05-apache.ipynb")
+    page.write(run.folder, NAMES, print)
+    text = html.fromstring((run.folder / "index.html").read_text()).text_content()
+    assert f"my cut {words}" in " ".join(text.split())
+    assert f" {words.split()[-2]} s" in output.data["text/plain"]
