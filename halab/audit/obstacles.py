@@ -35,7 +35,9 @@ RESTRICTIVE_VALUES = {
     "target-role": ("stopped", "unpromoted", "slave"),
     "is-managed": ("false", "off", "no", "n", "0"),
     "maintenance": ("true", "on", "yes", "y", "1"),
-    **dict.fromkeys(("clone-max", "clone-node-max", "promoted-max", "master-max"), ("0",)),
+    "multiple-active": ("block", "stop_only"),
+    **dict.fromkeys(("clone-max", "clone-node-max"), ("0",)),
+    **dict.fromkeys(("promoted-max", "promoted-node-max", "master-max", "master-node-max"), ("0",)),
 }
 #: The id that pacemaker gives each part of a constraint that it splits for its newest schema.
 SPLIT_ID = re.compile(r"pcmk__\w+?_upgrade-(.*)-[0-9]+")
@@ -141,11 +143,7 @@ def _list_unique_clones(cib: Element) -> Iterator[Obstacle]:
     """Yield the clones whose instances differ, so that a node must take over a further one."""
     for clone in cib.iterfind("configuration/resources/clone"):
         name = clone.get("id", "")
-        meta = configuration.get_pairs(clone, "meta_attributes")
-        if (
-            parse_boolean(meta.get("globally-unique", ""))
-            or parse_score(meta.get("clone-node-max")) > 1
-        ):
+        if _is_unique(clone):
             yield Obstacle(
                 "capacity",
                 f"clone-node-max lets no node take a further instance of the unique clone {name}",
@@ -155,11 +153,19 @@ def _list_unique_clones(cib: Element) -> Iterator[Obstacle]:
             )
 
 
+def _is_unique(clone: Element) -> bool:
+    """Tell whether the instances of a clone differ from each other."""
+    meta = configuration.get_pairs(clone, "meta_attributes")
+    is_declared = parse_boolean(meta.get("globally-unique", ""))
+    return is_declared or parse_score(meta.get("clone-node-max")) > 1
+
+
 def _allow_more_instances(cib: Element, clone_id: str) -> None:
     for clone in configuration.select(cib, "configuration//clone[@id=$id]", id=clone_id):
-        for pair in clone.findall("meta_attributes/nvpair[@name='clone-node-max']"):
-            scheduler.remove(pair)
-        scheduler.set_meta(clone, {"clone-node-max": "1000"})
+        for pair in clone.findall("meta_attributes/nvpair"):
+            if pair.get("name", "").endswith("-node-max"):
+                scheduler.remove(pair)
+        scheduler.set_meta(clone, {"clone-node-max": "1000", "promoted-node-max": "1000"})
 
 
 def _list_node_states(cluster: StartingPoint, cib: Element, lost: str) -> Iterator[Obstacle]:
@@ -210,6 +216,10 @@ def _list_failures(cluster: StartingPoint, cib: Element) -> Iterator[Obstacle]:
                 if _has_failed(operation):
                     traces[name_of(history)].append(history)
                     texts[name_of(history)] = _describe_failure(operation, name_of(history), node)
+            if _is_left_in_migration(history):
+                traces[name_of(history)].append(history)
+                text = f"a migration of {name_of(history)} from {node} has not been completed"
+                texts.setdefault(name_of(history), text)
         for resource, elements in traces.items():
             yield Obstacle(
                 "failure",
@@ -219,6 +229,17 @@ def _list_failures(cluster: StartingPoint, cib: Element) -> Iterator[Obstacle]:
                 frozenset([resource]),
                 tuple(elements),
             )
+
+
+def _is_left_in_migration(history: Element) -> bool:
+    """Tell whether the last thing that a resource did on a node was to migrate away."""
+    operations = sorted(history.iterfind("lrm_rsc_op"), key=_get_call_id)
+    return bool(operations) and operations[-1].get("operation") == "migrate_to"
+
+
+def _get_call_id(operation: Element) -> float:
+    """Return the number by which a node orders its operations."""
+    return parse_score(operation.get("call-id"))
 
 
 def _describe_failure(operation: Element, resource: str, node: str) -> str:
@@ -244,7 +265,8 @@ def _list_promotion_scores(cluster: StartingPoint, cib: Element, lost: str) -> I
         is_assumed = bool(cib.xpath("//expression[@id=$id]", id=f"assumed-{attribute}"))
         for node in cluster.online_machines:
             pairs = _group_attributes(cib, node).get(attribute, [])
-            if node == lost or (parse_score(pairs[-1].get("value")) >= 0 if pairs else is_assumed):
+            has_score = parse_score(pairs[-1].get("value")) >= 0 if pairs else is_assumed
+            if node == lost or has_score:
                 continue
             text = f"{name} has no promotion score on {node}"
             if pairs:
@@ -262,10 +284,15 @@ def _list_promotion_scores(cluster: StartingPoint, cib: Element, lost: str) -> I
 
 def raise_promotion_score(cib: Element, node: str, attribute: str) -> None:
     """Give a node a good promotion score in this CIB."""
-    for pair in _group_attributes(cib, node).get(attribute, []):
-        scheduler.remove(pair)
+    # Each instance of a unique clone has a score of its own, as in `master-db:1`.
+    instances = {f"master-{history.get('id')}" for history in cib.iter("lrm_resource")}
+    names = {attribute} | {name for name in instances if name.startswith(f"{attribute}:")}
+    attributes = _group_attributes(cib, node)
+    for name in names:
+        for pair in attributes.get(name, []):
+            scheduler.remove(pair)
     for state in configuration.select(cib, "status/node_state[@uname=$node]", node=node):
-        set_transient_attributes(state, {attribute: PROMOTION_SCORE})
+        set_transient_attributes(state, dict.fromkeys(sorted(names), PROMOTION_SCORE))
 
 
 def _list_constraints(cluster: StartingPoint, cib: Element, lost: str) -> Iterator[Obstacle]:

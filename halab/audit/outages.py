@@ -17,8 +17,8 @@ from halab.cluster import scheduler
 from halab.cluster.pacemaker import Element
 from halab.core.shell import Shell
 
-#: A bundle's container in a graph. The audit names all of them as one, without their number.
-CONTAINER = re.compile(r"(.*-(?:docker|podman))-[0-9]+")
+#: A bundle's container or address in a graph. The audit names those of all replicas as one.
+BUNDLE_PART = re.compile(r"(.*-(?:docker|podman|ip))-[0-9a-fA-F._]+")
 
 
 @dataclass(frozen=True)
@@ -112,8 +112,8 @@ def explain_outages(
         for resource, task, _ in list_changes(scheduler.compute_graph(shell, changed)):
             if task in ("start", "promote"):
                 recovered.add(Service(resource, promoted=task == "promote"))
-                if container := CONTAINER.fullmatch(resource):
-                    recovered.add(Service(container[1]))
+                if part := BUNDLE_PART.fullmatch(resource):
+                    recovered.add(Service(part[1]))
         return recovered
 
     if not down:
@@ -126,6 +126,10 @@ def explain_outages(
                 raise_promotion_score(cib, node, f"master-{primitive.get('id')}")
     finder = CauseFinder(cib, list_obstacles(cluster, cib, lost), list_recovered, deadline)
     by_cause = defaultdict(list)
+    unclean = join_names(node.get("name", "") for node in state.nodes("unclean"))
     for service in down:
-        by_cause[finder.find(service.resource, [service])].append(service)
+        cause = finder.find(service.resource, [service])
+        if unclean and not cause.cures:
+            cause = Cause(fallback=f"the cluster does not fence {unclean}, and recovers nothing")
+        by_cause[cause].append(service)
     return [Outage(services, cause, lost) for cause, services in by_cause.items()]

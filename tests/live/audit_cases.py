@@ -188,6 +188,19 @@ CASES = {
         ALL,
         "clone-node-max lets no node",
     ),
+    "no node may have the primary": Case(
+        SOUND + DB.replace("promotable=true", "promotable=true promoted-node-max=0"),
+        "runs-nowhere",
+        shows="DbClone has promoted-node-max=0",
+    ),
+    "a bundle's address has no other node": Case(
+        SOUND
+        + "bundle Box podman image=x network ip-range-start=192.0.2.9\n"
+        + ban("Box", "elm", "oak"),
+        "stays-down",
+        "ash",
+        "Box-ip and Box-podman stay down if we lose ash, because the constraint",
+    ),
     # A pair
     "fencing is off on a pair": Case(
         PAIR + WEB + device() + OFF, "fencing-off", "ash elm", "pcmk_delay_base"
