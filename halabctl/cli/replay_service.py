@@ -23,6 +23,7 @@ from halab.core.settings import CONFIG_VARIABLE, PREFIX, load
 from halab.course import chapters
 from halabctl.checker import service
 from halabctl.classroom import planning
+from halabctl.classroom.graders import replay_queue
 from halabctl.classroom.grading import Grading
 from halabctl.classroom.job import Outcome
 from halabctl.classroom.records import term_results
@@ -41,9 +42,7 @@ class _StudentProgress:
     """Reports a grading's progress to the student, in place of the teacher's display."""
 
     def expect(self, students: int, chapters: int) -> None:
-        report_step(
-            "starting a second lab" if students else "nothing has changed since the last replay"
-        )
+        report_step("starting a second lab")
 
     def began(self, student: str, chapter: str) -> None:
         report_step(f"replaying {chapter}")
@@ -68,8 +67,9 @@ def replay(line: bytes, folder: Path) -> Outcome:
     request.refuse_wrong_use()
     cache_folder = settings.cache / replays.FOLDER
     cache_folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    # A student has one lab, so this lock gives each student at most one place in the queue.
     with lock_or_wait(
-        cache_folder / ".lock", lambda: report_step("waiting for another replay on this machine")
+        cache_folder / f"{settings.name}.lock", lambda: report_step(replays.WAITING_FOR_OWN)
     ):
         grading = Grading(request, _TERMINAL)
         if len(grading.planned) != 1:
@@ -92,11 +92,18 @@ def replay(line: bytes, folder: Path) -> Outcome:
             grading.outcomes = results.outcomes
         if jobs := grading.plan_jobs(results):
             doctor.require(settings)
-            doctor.require_memory(settings)
-        grading.run(jobs, results)
+            with replay_queue.wait_for_turn(cache_folder / "queue", _show_place):
+                doctor.require_memory(settings)
+                grading.run(jobs, results)
+        else:
+            report_step("nothing has changed since the last replay")
         outcome = results.outcomes.get(student) or Outcome(student=student, digest="")
         write_text(last_outcome_file, outcome.model_dump_json(by_alias=True))
     return outcome
+
+
+def _show_place(place: int) -> None:
+    report_step(f"waiting for a free lab: you are number {place} in the queue")
 
 
 def _ignore(*_: object) -> None:

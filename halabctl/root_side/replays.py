@@ -15,12 +15,16 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+from halab.core import progress_events
 from halab.core.command import build_python_command
+from halab.core.locks import lock_or_wait
 from halab.core.process import pidfd_open
 lazy from halab.core.settings import Settings
 
 #: The socket in a lab's folder, and the folder in the cache with each lab's last replay.
 SOCKET, FOLDER = "replay.sock", "halab-replays"
+#: What a student reads who asks for a second replay.
+WAITING_FOR_OWN = "waiting until your earlier replay has ended"
 #: The settings that describe this machine. For the others, a teacher's lab has the defaults.
 _MACHINE_SETTINGS = {
     "name",
@@ -71,7 +75,13 @@ def _serve(path: str, holder: str, *argv: str) -> None:
 
 def _hand_over(path: str) -> None:
     """Send our stdin, the client's connection, to the waiting process, and wait for its end."""
-    with socket.socket(socket.AF_UNIX) as link:
+    tell_client = progress_events.make_line_writer(sys.stdout)
+    notice = progress_events.Step("step", WAITING_FOR_OWN)
+    # The waiting process takes one client at a time. This lock only tells a second one why.
+    with (
+        lock_or_wait(Path(f"{path}.lock"), lambda: tell_client(notice)),
+        socket.socket(socket.AF_UNIX) as link,
+    ):
         link.connect(path)
         socket.send_fds(link, [b"."], [0])
         link.recv(1)  # when we end, the broker shuts the client's connection down

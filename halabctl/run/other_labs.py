@@ -23,6 +23,8 @@ from halabctl.root_side import inotify
 
 #: What one lab of three nodes needs: memory in bytes, and processor cores. Labs mostly wait.
 MEMORY, CORES = 1_500_000_000, 0.5
+#: The cores that we leave to a lab in which a student works, and which is idle most of the time.
+STUDENT_CORES = 0.1
 #: The memory limit of a container, with cgroups v2 and v1. psutil sees the whole machine.
 LIMITS = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
 #: Seconds in which an interrupted process must end its notebook and remove its lab.
@@ -40,23 +42,18 @@ def read_free_memory() -> int:
     return free
 
 
-def count_possible_labs(settings: Settings | None = None) -> int:
-    """Return how many labs this machine holds side by side, by default of three containers."""
+def count_possible_labs(settings: Settings | None = None, *, student_labs: int = 0) -> int:
+    """Return how many labs this machine holds side by side, by default of three containers.
+
+    `student_labs` run beside them. They have their memory already, so it is no longer free.
+    """
     memory_per_lab = MEMORY
     if settings and settings.capabilities.boots_kernel:
         memory_per_lab += settings.nodes * settings.memory * 2**20  # the setting is in MiB
     limit_by_memory = read_free_memory() // memory_per_lab
-    limit_by_cores = len(os.sched_getaffinity(0)) / CORES
-    return int(
-        max(
-            1,
-            min(
-                limit_by_memory,
-                limit_by_cores,
-                inotify.count_fitting_labs(settings.nodes if settings else 3),
-            ),
-        )
-    )
+    limit_by_cores = (len(os.sched_getaffinity(0)) - student_labs * STUDENT_CORES) / CORES
+    limit_by_inotify = inotify.count_fitting_labs(settings.nodes if settings else 3) - student_labs
+    return int(max(1, min(limit_by_memory, limit_by_cores, limit_by_inotify)))
 
 
 @contextmanager

@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 
 from halab.core.files import get_calling_user
@@ -23,12 +24,10 @@ def remove() -> list[str]:
     """
     for folder in Path(tempfile.gettempdir()).iterdir():
         match = FOLDER.fullmatch(folder.name)
-        if (
-            match
-            and not other_labs.is_halab(int(match[1]))
-            and folder.lstat().st_uid in _list_possible_owners()
-        ):
-            shutil.rmtree(folder, ignore_errors=True)
+        if match and not other_labs.is_halab(int(match[1])):
+            with suppress(FileNotFoundError):  # another grader may have removed it just now
+                if folder.lstat().st_uid in _list_possible_owners():
+                    shutil.rmtree(folder, ignore_errors=True)
     return remove_labs()
 
 

@@ -17,13 +17,14 @@ from halab.core.locks import lock_or_wait
 from halab.core.settings import load
 from halab.course import exercises
 from halab.grading.report import Chapter, Check, Report
-from halabctl.classroom.graders import pool
+from halabctl.classroom.graders import pool, replay_queue
 from halabctl.classroom.graders.failed_cells import FailedCell
 from halabctl.classroom.job import Outcome, Part
 from halabctl.cli import replay, replay_service
 from halabctl.jupyter import last_replay
 from halabctl.machine import doctor
 from halabctl.root_side import replays
+from halabctl.run import other_labs
 from tests.downloads import ONE, TWO, answered, zipped
 from tests.unit.halabctl.classroom.facts import FACTS
 from tests.unit.halabctl.cli.invoke import halab
@@ -106,15 +107,29 @@ def test_other_settings_repeat_everything(labs, points, monkeypatch):
     assert len(labs) == 2
 
 
-def test_a_replay_waits_for_that_of_another_lab(labs, points, settings):
+@pytest.mark.parametrize("notice", ["your earlier replay", "you are number 1 in the queue"])
+def test_a_replay_that_must_wait_says_why(labs, points, settings, monkeypatch, notice):
     (folder := settings.cache / replays.FOLDER).mkdir(parents=True)
+    monkeypatch.setattr(other_labs, "read_free_memory", lambda: 0)
+    monkeypatch.setattr(replay_queue, "POLL_INTERVAL", 0.01)
+    other_replay = (
+        replay_queue.wait_for_turn(folder / "queue", print)
+        if "queue" in notice
+        else lock_or_wait(folder / f"{settings.name}.lock", lambda: None)
+    )
     waits, student = threading.Event(), threading.Thread(target=points, args=({ONE: "good"},))
-    with progress_events.listening(lambda step: "waiting" in step.text and waits.set()):
-        with lock_or_wait(folder / ".lock", lambda: None):
+    with progress_events.listening(lambda step: notice in step.text and waits.set()):
+        with other_replay:
             student.start()
             assert waits.wait(60) and not labs
         student.join()
     assert len(labs) == 1
+
+
+def test_an_unchanged_hand_in_does_not_join_the_queue(labs, points, monkeypatch):
+    points({ONE: "good"})
+    monkeypatch.delattr(replay_queue, "wait_for_turn")
+    assert points({ONE: "good"}) == {ONE: 1}
 
 
 def test_a_whole_class_gets_no_labs(labs, tmp_path):
