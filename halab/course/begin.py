@@ -79,6 +79,7 @@ def _begin(chapter: str, name: str | None, engine: str | None, nodes: int | None
         print(SLOW_MACHINES_NOTICE)
     if manifest.optional:
         chapters.select_runnable([manifest.name], lab.settings)
+    wait_for_own_cluster(lab)
     batch_runs.admit(lab)
     lab_lock.undo_killed_drill(lab)
     end_tour(lab)
@@ -147,6 +148,17 @@ def _is_resuming(lab: Lab, chapter: str) -> bool:
     if clusters.is_in_command() and not batch_runs.is_on_students_cluster(lab):
         bookmarks.forget(lab.settings.paths)
     return False
+
+
+def wait_for_own_cluster(lab: Lab) -> None:
+    """Bring the student's cluster back, if an incident has ended in a terminal. Raises LabError."""
+    if not saved_clusters.is_own_cluster_due(lab.settings.paths):
+        return
+    print("Your incident is over, so this cell waits until your own cluster is back.")
+    lab.close()
+    if run_halab("incident", "leave", quiet=True):
+        problem = "your own cluster is kept, but it is not back; the lines above say why"
+        raise LabError(problem, fix="halab.incident.leave()")
 
 
 def end_tour(lab: Lab) -> bool:
@@ -220,6 +232,7 @@ def remove_nodes(lab: Lab) -> None:
     UsageError when the student keeps the nodes.
     """
     network_guard.require_lab_host(lab.settings)
+    wait_for_own_cluster(lab)
     batch_runs.admit(lab)
     end_tour(lab)
     nodes = [node.name for node in lab if node.state is not NodeState.ABSENT]

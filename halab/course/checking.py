@@ -20,6 +20,7 @@ from halab.course import (
     progress,
     questions,
 )
+from halab.course.begin import wait_for_own_cluster
 from halab.course.exercises import Exercise
 from halab.course.outlines import Outline
 from halab.course.variant import rename_nodes
@@ -45,6 +46,7 @@ def check(chapter: str, only: str | None = None) -> None:
     Raises FellShort when not all pass, LabError when there is no verdict, UsageError for an unknown
     name. An optional exercise stops no batch run.
     """
+    wait_for_own_cluster(get_current_lab())
     if only:
         exercise = exercises.find(only, chapter)
         if exercise.kind == "practice":

@@ -26,6 +26,7 @@ from halab.course import (
     prerequisites,
     questions,
 )
+from halab.course.begin import wait_for_own_cluster
 from halab.course.bookmarks import UNKNOWN, Bookmark
 from halab.course.outlines import Outline, Step
 from halab.course.own_answers import is_answer
@@ -92,11 +93,27 @@ class Guide:
         source, self.source = self.source, ""  # a magic such as %time comes here once more
         may_run = True
         with suppress(HalabError, OSError):  # without a lab, the cell's own error says more
-            if source and (step := _find_running_step(source)):
+            if source and saved_clusters.is_own_cluster_due(self.lab.settings.paths):
+                may_run = self._wait_for_own_cluster(source)
+            if may_run and source and (step := _find_running_step(source)):
                 may_run = self._admit(step, source)
         if not may_run:
             raise NotRun("this cell has not run, and your cluster is as it was")
         return code
+
+    def _wait_for_own_cluster(self, source: str) -> bool:
+        """Bring the student's cluster back after an incident, and return whether the cell may run.
+
+        A cell about incidents does not wait, because it may start the next one.
+        """
+        step = _find_running_step(source)
+        if "halab.incident." in source or (step and outlines.read(step.chapter).starts_incidents):
+            return True
+        try:
+            wait_for_own_cluster(self.lab)
+        except HalabError, KeyboardInterrupt:
+            return False
+        return True
 
     def _admit(self, step: Step, source: str) -> bool:
         """Decide whether a chapter's cell may run, and prepare the kernel and the bookmark."""

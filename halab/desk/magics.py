@@ -32,6 +32,7 @@ from halab.core.errors import CommandFailed, HalabError, UsageError
 from halab.core.long_texts import shorten
 from halab.core.shell import Shell
 from halab.course import clusters, exercises, own_answers, questions
+from halab.course.begin import wait_for_own_cluster
 from halab.course.exercises import Exercise
 from halab.desk import (
     _directions,
@@ -339,6 +340,7 @@ class LabMagics(Magics):
         lab = self.shell.user_ns.get("lab") if self.shell else None
         is_chapter = isinstance(lab, Lab) or re.match(r"\d\d-", questions.get_running_cell_id())
         lab = lab if isinstance(lab, Lab) else get_current_lab()
+        wait_for_own_cluster(lab)
         if is_chapter:
             clusters.refuse_tour(lab)
         clusters.enter(lab)  # this kernel may be older than the cluster

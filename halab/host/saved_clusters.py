@@ -126,6 +126,16 @@ def find_cluster_before_practice(paths: LabPaths) -> int:
     return 0
 
 
+def return_mark(paths: LabPaths) -> Path:
+    """Return the file that exists from an incident's end until the student's cluster is back."""
+    return paths.progress / "own-cluster-due"
+
+
+def is_own_cluster_due(paths: LabPaths) -> bool:
+    """Tell whether a command must first bring the student's cluster back after an incident."""
+    return return_mark(paths).exists() and not is_grading_lab(paths)
+
+
 def maker_mark(paths: LabPaths) -> Path:
     """Return the file that names the command which made the cluster, if halab made it."""
     return paths.records / "maker"

@@ -23,7 +23,7 @@ from halab.lab import incident_record as record
 from halab.lab.incident_results import CheckResult, Criterion
 from halab.lab.lab import Lab, get_current_lab
 from halabctl import chapter_choice
-from halabctl.cli import snapshot_lab
+from halabctl.cli import own_cluster, snapshot_lab
 from halabctl.cli.lab_host_entry import (
     hold_lab,
     make_printer,
@@ -41,6 +41,9 @@ ADVICE = """Find the cause, and repair it. Then run `halab incident check`.
 
 If you are stuck, run `halab incident hint`."""
 
+RETURN_NOTICE = """You can start the next incident at once. Any other halab command first brings
+your own cluster back, and so does `halab incident leave`."""
+
 stay = click.option("--stay", is_flag=True, help="keep the incident's cluster, not your own")
 
 
@@ -48,7 +51,7 @@ stay = click.option("--stay", is_flag=True, help="keep the incident's cluster, n
 def incident() -> None:
     """Repair a cluster from a ticket that gives only the symptom.
 
-    halab keeps your own cluster meanwhile, and brings it back afterwards.
+    halab keeps your own cluster meanwhile. Afterwards, any other command brings it back.
 
     Example: halab incident start --level 1
     """
@@ -70,10 +73,11 @@ def run_in_lab_host(command: Callable[..., None]) -> Callable[..., int]:
 
 
 def _resume_practice(lab: Lab) -> None:
-    """Boot an incident's cluster, if the machine was rebooted meanwhile."""
+    """Boot the cluster of an unfinished incident, if the machine was rebooted meanwhile."""
     if (
         clusters.is_practice_cluster(lab)
         and saved_clusters.stopped_mark(lab.settings.paths).exists()
+        and not saved_clusters.is_own_cluster_due(lab.settings.paths)
     ):
         booting.resume(lab, make_printer())
 
@@ -206,6 +210,8 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
         host = start_host_for_run()
         snapshot_lab.fill_cache_to_end(host, chapter)
         return rerun_and_cache_snapshots(host)
+    with own_cluster.lock_return(lab):
+        pass  # another command may be bringing the student's cluster back
     with _lock_lab(lab):
         _resume_practice(lab)
         if attempt := record.find_open_attempt(lab.settings.paths):
@@ -215,6 +221,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
             notebooks_to_run
         ):
             snapshots.take(lab, notebooks_to_run, print_line)  # a hand-in cannot run our chapters
+        saved_clusters.return_mark(lab.settings.paths).unlink(missing_ok=True)
         clusters.begin_practice(lab, print_line)
         has_snapshot = snapshots.count_covered_chapters(lab, notebooks_to_run) == len(
             notebooks_to_run
@@ -272,6 +279,7 @@ def hint(lab: Lab) -> None:
 @run_in_lab_host
 def check(lab: Lab, explain: bool, stay: bool) -> None:
     """Test your repair. Unless the setup is wrong, this crashes each node, which takes minutes."""
+    is_batch_run = _is_batch_run(lab)
     with _lock_lab(lab):
         attempt = record.find_open_attempt(lab.settings.paths)
         if attempt and attempt.result and explain:
@@ -290,7 +298,7 @@ def check(lab: Lab, explain: bool, stay: bool) -> None:
         else:
             answer = _ask_service(lab, "explain" if explain else "check")
             _show_result(CheckResult.model_validate(answer))
-        _leave_or_stay(lab, stay)
+        _leave_or_stay(lab, stay=stay, is_batch_run=is_batch_run)
 
 
 def _repeat_last_result(result: record.Result) -> None:
@@ -344,20 +352,31 @@ def _load_debriefing(lab: Lab) -> text_layout.Text | None:
 @run_in_lab_host
 def give_up(lab: Lab, stay: bool) -> None:
     """End the incident, and show its debriefing."""
+    is_batch_run = _is_batch_run(lab)
     with _lock_lab(lab):
         answer = _ask_service(lab, "give-up")
         _show(
             _load_debriefing(lab) or text_layout.lay_out_prose(answer)
         )  # a hand-in gets no debriefing
-        _leave_or_stay(lab, stay)
+        _leave_or_stay(lab, stay=stay, is_batch_run=is_batch_run)
 
 
-def _leave_or_stay(lab: Lab, stay: bool) -> None:
-    """Bring the student's own cluster back, or with `stay` only say how to do that."""
+def _is_batch_run(lab: Lab) -> bool:
+    """Tell whether a run or a grading has started this command. Ask before locking the lab."""
+    return clusters.is_in_command() or saved_clusters.is_grading_lab(lab.settings.paths)
+
+
+def _leave_or_stay(lab: Lab, *, stay: bool, is_batch_run: bool) -> None:
+    """Let the student's own cluster return, or with `stay` only say how to bring it back."""
+    mark = saved_clusters.return_mark(lab.settings.paths)
     if stay:
+        mark.unlink(missing_ok=True)
         _tell(_Message("`halab incident leave` brings your own cluster back."))
-    else:
+    elif is_batch_run:  # its next cell may use the nodes without any command
         exchange.end_practice(lab, make_printer())
+    else:
+        mark.touch()
+        _tell(_Message(RETURN_NOTICE))
 
 
 @incident.command()
@@ -374,6 +393,6 @@ def debrief() -> int:
 @incident.command()
 @run_in_lab_host
 def leave(lab: Lab) -> None:
-    """Bring your own cluster back, after --stay or an interruption. An open incident ends."""
-    with _lock_lab(lab):
-        exchange.end_practice(lab, make_printer())
+    """Bring your own cluster back now. An open incident ends."""
+    with own_cluster.lock_return(lab):
+        own_cluster.bring_back(lab, make_printer())

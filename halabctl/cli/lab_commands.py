@@ -12,6 +12,7 @@ import click
 lazy from jupyter_core.paths import jupyter_data_dir
 
 from halab.access import network_guard, terminal
+from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError, LabError, UsageError
 from halab.core.settings import CONSOLE_PASSWORD, load
 from halab.course import clusters
@@ -21,7 +22,7 @@ from halab.host import saved_clusters, student_side
 from halab.host.broker import Client
 from halab.host.lab_host import Host
 from halab.lab.lab import Lab, get_current_lab
-from halabctl.cli import own_folders, snapshot_lab
+from halabctl.cli import own_cluster, own_folders, snapshot_lab
 from halabctl.cli.lab_host_entry import (
     announce_wait,
     become_root,
@@ -80,7 +81,9 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
                 host, list_course_folders(), [lent_folders.resolve(work)] if work else []
             )
             return _resume_inside(host) if empty else run_inside(host, "up")
-    is_complete = False
+    is_complete = own_cluster.bring_back_if_due() and all(
+        node.state is NodeState.RUNNING for node in lab
+    )
     with lab_lock.lock_lab(lab, "`halab up`"):
         if saved_clusters.stopped_mark(lab.settings.paths).exists():
             with narrate("waiting for the nodes to boot"):
@@ -93,8 +96,10 @@ def up(empty: bool, agreed: bool, work: Path | None) -> int:
 
 def _resume_inside(host: Host) -> int:
     """Boot the nodes of a stopped lab, and take back a drill's faults. Returns the exit code."""
-    needs_resuming = saved_clusters.stopped_mark(host.paths).exists() or lab_lock.find_killed_drill(
-        host.paths
+    needs_resuming = (
+        saved_clusters.stopped_mark(host.paths).exists()
+        or saved_clusters.is_own_cluster_due(host.paths)
+        or lab_lock.find_killed_drill(host.paths)
     )
     return run_inside(host, "up", "--empty") if needs_resuming else 0
 

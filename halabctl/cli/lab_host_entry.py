@@ -150,6 +150,8 @@ def enter(*, machine: bool = False) -> Lab:
     if not lab.host.inside:
         become_root()
         mark_as_used(lab.host)
+        if machine:
+            _wait_for_own_cluster(lab.host)
         command = _make_command_inside(
             lab.host, *sys.argv[1:], machine=machine, new_session=_OWN_SESSION
         )
@@ -173,7 +175,19 @@ def rerun_inside(*, machine: bool = False) -> int:
     that an interrupted command can end in order.
     """
     become_root()
-    return run_inside(get_current_lab().host, *sys.argv[1:], machine=machine)
+    host = get_current_lab().host
+    if machine:
+        _wait_for_own_cluster(host)
+    return run_inside(host, *sys.argv[1:], machine=machine)
+
+
+def _wait_for_own_cluster(host: Host) -> None:
+    """Bring the student's cluster back after an incident, for a command on the machine's side.
+
+    Only the student's side does that, before any command (`halabctl.cli.own_cluster`).
+    """
+    if saved_clusters.is_own_cluster_due(host.paths) and (code := run_inside(host, "exec", "true")):
+        sys.exit(code)
 
 
 def start_host_for_run(*folders: Path) -> Host:

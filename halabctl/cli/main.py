@@ -28,6 +28,7 @@ from halabctl.cli import (
     incident_commands,
     lab_commands,
     machine_commands,
+    own_cluster,
     tour_command,
 )
 from halabctl.cli.lab_host_entry import INTERRUPTED, handle_signals, restore_default_signals, screen
@@ -79,6 +80,9 @@ class Commands(click.Group):
         # `run` does this itself, when it has made the folder that records its errors.
         if name != "run" and not {"-h", "--help"} & set(args):
             require_settings_file()
+        # `up` does this itself, and the next incident needs no cluster of the student's.
+        if name not in ("incident", "up") and args[1:2] not in (["-h"], ["--help"]):
+            own_cluster.bring_back_if_due()
         return super().resolve_command(ctx, args)
 
 

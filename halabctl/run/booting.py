@@ -5,6 +5,7 @@ from contextlib import ExitStack, contextmanager, suppress
 
 from halab.cluster import fencing, pacemaker
 from halab.core import progress_events
+from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError
 from halab.core.timeouts import eventually, stays
 from halab.drills import lab_lock
@@ -64,6 +65,17 @@ def resume(lab: Lab, line: Callable[[str], None]) -> bool:
     except HalabError:
         line("the cluster has not settled yet; `crm_mon -1` on a node shows its state")
     return True
+
+
+def finish_interrupted_boot(lab: Lab) -> None:
+    """Boot the lab's cluster, or wait for the nodes that an interrupted command has started."""
+    if saved_clusters.stopped_mark(lab.settings.paths).exists():
+        resume(lab, lambda text: None)
+        return
+    if all(node.state is NodeState.RUNNING for node in lab):
+        with suppress(HalabError):  # the cluster may have been broken before
+            lab.each(lambda node: node.wait_for_ssh())
+            wait_until_settled(lab)
 
 
 @contextmanager

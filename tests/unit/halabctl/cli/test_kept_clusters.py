@@ -19,10 +19,10 @@ from halab.course import begin, clusters, incident, incident_files, prerequisite
 from halab.desk.magics import LabMagics
 from halab.drills import lab_lock
 from halab.grading.report import Check
-from halab.host import saved_clusters
+from halab.host import saved_clusters, student_side
 from halab.host.broker import Answer, Client, Request
 from halab.host.host_record import HostRecord
-from halab.host.lab_host import Host
+from halab.host.lab_host import INSIDE_VARIABLE, Host
 from halab.host.network import Network
 from halab.lab import incident_record as record
 from halab.lab.lab import Lab, get_current_lab
@@ -204,8 +204,70 @@ def test_neither_runs_nor_incidents_push_out_one_of_ten(engine):
         ok("incident", "start", "aarhus")
         work(engine, "repaired")
         ok("incident", "check")
+    ok("incident", "leave")
     assert disks(engine) == ["latest"] * 3
     assert kept(engine) == [*(f"work {number}" for number in range(10)), *["repaired"] * 3]
+
+
+@pytest.fixture
+def solved(engine, monkeypatch):
+    """The lab just after the verdict of an incident."""
+    monkeypatch.setenv(INSIDE_VARIABLE, engine.lab.settings.name)
+    monkeypatch.setattr(student_side, "is_here", lambda: True)
+    ok("incident", "start", "aarhus")
+    assert "is solved" in ok("incident", "check")
+    assert (disks(engine), kept(engine)) == (["ours"] * 3, ["mine"])
+    return engine
+
+
+@pytest.mark.parametrize("command", ["exec true", "up --empty", "incident leave"])
+def test_the_command_after_an_incident_gets_the_students_cluster(solved, command):
+    assert "your own cluster is back" in ok(*command.split())
+    assert disks(solved) == ["mine"] * 3
+    assert "own cluster" not in ok("exec", "true")
+
+
+def test_a_reset_after_an_incident_keeps_the_students_cluster(solved):
+    ok("reset", "06")
+    ok("restore")
+    assert disks(solved) == ["mine"] * 3
+
+
+@pytest.mark.parametrize("command", ["incident start aarhus", "incident check --stay"])
+def test_the_students_cluster_stays_kept_for_one_more_incident(solved, command):
+    assert "own cluster is back" not in ok(*command.split()) + ok("exec", "true")
+    assert (disks(solved), kept(solved)[0]) == (["ours"] * 3, "mine")
+
+
+@pytest.mark.parametrize("step", ["resume", "wait_until_settled"])
+def test_the_next_command_finishes_an_interrupted_return(solved, monkeypatch, step):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr(booting, step, interrupt)
+        assert halab("exec", "true").exit_code == 130
+    monkeypatch.setattr(Node, "wait_for_ssh", lambda node: None)
+    assert "your own cluster is back" in ok("exec", "true")
+    assert disks(solved) == ["mine"] * 3
+    assert not saved_clusters.stopped_mark(solved.host.paths).exists()
+
+
+def test_a_return_that_fails_blocks_no_later_command(solved, monkeypatch):
+    def refuse(*_):
+        raise LabError("the disk is full")
+
+    monkeypatch.setattr(cluster_keeper.Keeper, "bring_back", refuse)
+    assert "the disk is full" in halab("exec", "true").output
+    ok("exec", "true")
+    assert kept(solved) == ["mine"]
+
+
+def test_a_batch_run_gets_its_cluster_back_at_once(engine):
+    with clusters.act_as_command():
+        ok("incident", "start", "aarhus")
+        ok("incident", "check")
+    assert disks(engine) == ["mine"] * 3
 
 
 def test_the_cluster_of_a_run_is_a_students_once_they_enter(served_engine):
