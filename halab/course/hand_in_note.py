@@ -8,6 +8,7 @@ rules of a hand-in, and decides.
 import json
 import re
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -67,6 +68,18 @@ def describe_missing_answers(folder: Path, chapter: str, passed_names: list[str]
     return ""
 
 
+def read_last_save[T](path: Path, read: Callable[[Path], T]) -> T:
+    """Return `read(path)`, or read Jupyter's backup while Jupyter is writing that notebook.
+
+    A save copies the notebook to `.~NAME`, empties it, writes it, and removes the copy. JupyterLab
+    saves every few seconds while a check runs. Raises one of NOTEBOOK_ERRORS.
+    """
+    for candidate in (path, path.with_name(f".~{path.name}")):
+        with suppress(*NOTEBOOK_ERRORS):
+            return read(candidate)
+    return read(path)  # either the save has just ended, or the notebook is damaged
+
+
 def _has_stub(path: Path, candidates: list[Exercise]) -> bool:
     """Tell whether a notebook has an unanswered cell that may be one of these exercises."""
     # Editors drop ids or metadata, so a cell's id and the exercise's name both identify it.
@@ -74,7 +87,7 @@ def _has_stub(path: Path, candidates: list[Exercise]) -> bool:
     with suppress(*NOTEBOOK_ERRORS):
         if not path.is_file():
             return False
-        for cell in json.loads(path.read_bytes())["cells"]:
+        for cell in read_last_save(path, lambda file: json.loads(file.read_bytes()))["cells"]:
             source = "".join(cell["source"])
             grade_id = cell["metadata"].get("nbgrader", {}).get("grade_id")
             cell_keys = {cell.get("id"), grade_id, *re.findall(r"--exercise (\S+)", source)}

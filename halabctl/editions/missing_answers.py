@@ -13,7 +13,7 @@ from typing import NamedTuple
 import nbformat
 
 from halab.course import exercises
-from halab.course.hand_in_note import CELL_RUN_TIMES, NOTEBOOK_ERRORS
+from halab.course.hand_in_note import CELL_RUN_TIMES, NOTEBOOK_ERRORS, read_last_save
 from halab.course.variant import Variant
 from halab.grading.report import Chapter
 from halabctl.editions import answered_cells, cell_matching
@@ -73,11 +73,15 @@ def is_behind(saved: SavedCopy) -> bool:
 
 def find_handed_in_copy(folder: Path, chapter: str) -> SavedCopy | None:
     """Return the copy of a chapter that `halab submit` would take, whatever its file's name."""
+
+    def read_copy(path: Path) -> SavedCopy | None:
+        status = path.stat()
+        return read(path, chapter, status.st_mtime, status.st_size)
+
     copies = []
     for path in folder.glob("[!.]*.ipynb"):
         try:
-            status = path.stat()
-            if path.is_file() and (saved := read(path, chapter, status.st_mtime, status.st_size)):
+            if path.is_file() and (saved := read_last_save(path, read_copy)):
                 copies.append(saved)
         except NOTEBOOK_ERRORS:
             is_being_saved = path.with_name(f".~{path.name}").exists()

@@ -112,6 +112,14 @@ def test_a_backup_does_not_stand_in_for_an_unreadable_chapter(tmp_path, text):
     assert not missing_answers.make_note(tmp_path, ONE, ["resolver"])
 
 
+@pytest.mark.parametrize("written", [0, 1000])
+def test_the_note_appears_while_jupyter_is_saving_the_notebook(tmp_path, written):
+    path = save(tmp_path)
+    backup = path.copy(path.with_name(f".~{path.name}"))
+    path.write_bytes(backup.read_bytes()[:written])
+    assert NOTE in note(tmp_path)
+
+
 def test_an_answer_that_ran_but_is_not_saved_yet_is_not_missing(tmp_path):
     save(tmp_path)
     hand_in_note.record_cell_run(SimpleNamespace(raw_cell=ANSWER))
