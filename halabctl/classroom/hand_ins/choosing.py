@@ -38,9 +38,8 @@ ALLOWED = ("halab.solution", "halab.reset", "halab reset")
 #: Calls with which a student could let halab do an exercise, in any chapter. A notebook's summary
 #: lists those that its own code uses. A chapter's manifest may name more, as `shortcuts`.
 SHORTCUTS = (
-    *("lab.up(", "halab up", "halab.reset(", "halab reset", "reset_to(", "checkpoints."),
+    *("lab.up(", "halab up", "halab.reset(", "halab reset", "reset_to(", "snapshots."),
     *("halab.solution(", "exercises.find(", "exercises.known(", "exercises.read_all("),
-    "snapshots.",
 )
 #: What Blackboard, nbgrader and `halab submit` add to a hand-in.
 ADDED_FILE = re.compile(r"(_attempt_[\d-]+|^timestamp)\.txt$|\.(json|md|toml)$")
