@@ -1,8 +1,10 @@
-"""What a node does by itself at boot, as the files on its disk say.
+"""List what a node starts by itself at boot, from the files on its disk.
 
-This program runs on the node: `python3 - < at_boot.py`. For everything that starts at boot, it
-reads the text, and the scripts that this text names. It prints a JSON object: name -> text without
-comments.
+This program runs on the node: `python3 - < at_boot.py`. It reads each unit and script that starts
+at boot, and the scripts that those name. It prints a JSON object: name -> text without comments.
+
+A grading records the answer under a digest of this file. After any change here, `--regrade` needs
+a new lab for the checks that ask for it.
 """
 
 import json
@@ -13,124 +15,141 @@ from collections.abc import Iterator
 from glob import glob
 from pathlib import Path
 
-#: Where people keep scripts of their own. Programs of packages are not read.
-OWN = re.compile(r"/(?:etc|opt|root|home|srv|usr/local)/[\w./@+-]+")
-#: Scripts that run at boot if they are executable: rc.local (systemd-rc-local-generator(8)), hooks
-#: of ifup(8), generators (systemd.generator(7)).
-SCRIPTS = (
+#: A path in a folder where people keep their own scripts. We do not read the programs of packages.
+OWN_SCRIPT = re.compile(r"/(?:etc|opt|root|home|srv|usr/local)/[\w./@+-]+")
+#: Scripts that run at boot if they are executable: rc.local (systemd-rc-local-generator(8)), the
+#: hooks of ifup(8), and generators (systemd.generator(7)).
+BOOT_SCRIPTS = (
     "/etc/rc.local",
     "/etc/network/if-pre-up.d/*",
     "/etc/network/if-up.d/*",
     "/etc/systemd/system-generators/*",
 )
-#: Directories of the unit files that people write (systemd.unit(5)).
-UNITS = ("/etc/systemd/system", "/usr/local/lib/systemd/system")
-#: The ends of the names of the directories in which a link starts a unit.
-LINKS = ("wants", "requires", "upholds")
-#: The properties that name the units which a unit starts (systemd.unit(5)).
-PULLS = ("Requires", "Wants", "BindsTo", "Upholds", "OnSuccess", "Triggers")
-#: Files that a service reads when it starts: networkd, udev and cron.
-READ_BY = {
+#: The folders for the unit files that people write (systemd.unit(5)).
+UNIT_FOLDERS = ("/etc/systemd/system", "/usr/local/lib/systemd/system")
+#: A link in a folder `UNIT.SUFFIX` starts its target together with that unit.
+LINK_FOLDER_SUFFIXES = ("wants", "requires", "upholds")
+#: The properties in which a unit names the other units that it starts (systemd.unit(5)).
+DEPENDENCY_PROPERTIES = ("Requires", "Wants", "BindsTo", "Upholds", "OnSuccess", "Triggers")
+#: A service -> the patterns of the files that it reads when it starts.
+FILES_BY_SERVICE = {
     "systemd-networkd.service": "/etc/systemd/network/*.net*",
     "systemd-udevd.service": "/etc/udev/rules.d/*",
     "cron.service": "/etc/crontab /etc/cron.d/* /var/spool/cron/crontabs/*",
 }
+#: A comment or a unit's description. Neither starts anything.
+REMARK = re.compile(r"(?m)^\s*([#;]|Description\s*=).*$")
 
 
-def output(*command: str) -> str:
-    """Return what a command prints, whatever its exit status."""
+def read_output(*command: str) -> str:
+    """Run a command and return what it prints, whatever its exit status."""
     return subprocess.run(command, capture_output=True, text=True, errors="replace").stdout
 
 
-def show(names: set[str]) -> dict[str, dict[str, str]]:
-    """Return name -> properties of these units, from one call of systemctl."""
-    properties = ",".join(["Id", "FragmentPath", "DropInPaths", *PULLS])
-    found = {}
-    if names:
-        shown = output("systemctl", "show", f"--property={properties}", "--", *sorted(names))
-        for block in shown.split("\n\n"):
-            values = dict(line.partition("=")[::2] for line in block.splitlines())
-            if "Id" in values:
-                found[values["Id"]] = values
-    return found
-
-
-def units() -> dict[str, dict[str, str]]:
-    """Return the units that a boot starts, also through a timer, a path or a socket, with their
-    properties.
-
-    systemd needs 2 ms for the properties of a unit, so each unit is asked for only once.
-    """
-    links = [link for folder in UNITS for kind in LINKS for link in glob(f"{folder}/*.{kind}/*")]
-    names = {output("systemctl", "get-default").strip()}
-    found: dict[str, dict[str, str]] = {}
-    while new := names - found.keys():
-        shown = show(new)
-        found |= {name: {} for name in new} | shown
-        for values in shown.values():
-            for kind in PULLS:
-                names.update(values.get(kind, "").split())
-        for link in links:  # systemd may not have read them yet
-            if os.path.basename(os.path.dirname(link)).rpartition(".")[0] in found:
-                names.add(os.path.basename(link))
-    return found
-
-
-def files(unit: dict[str, str]) -> list[str]:
-    """Return the files of a unit: its unit file, if it has one, and its drop-ins."""
-    return f"{unit.get('FragmentPath', '')} {unit.get('DropInPaths', '')}".split()
-
-
-def texts() -> Iterator[tuple[str, str]]:
-    """Yield the name and the text of everything that starts at boot."""
-    started = units()
-    for name in sorted(started):
-        if name.endswith(".service"):
-            yield name, "\n".join(read(path) for path in files(started[name]))
-    scripts = []
-    # systemd starts a script of System V unless there is a unit of the same name.
-    old = {os.path.basename(link)[3:] + ".service": link for link in glob("/etc/rc[S2345].d/S*")}
-    known = started | show(old.keys() - started.keys())
-    for name in sorted(old):
-        if not files(known.get(name, {})):
-            scripts.append(old[name])
-    for pattern in SCRIPTS:
-        scripts += [path for path in glob(pattern) if os.access(path, os.X_OK)]
-    for service, patterns in READ_BY.items():
-        if service in started:
-            for pattern in patterns.split():
-                scripts += glob(pattern)
-    for path in scripts:
-        yield path, read(path)
-    names = output("ifquery", "--list") + output("ifquery", "--list", "--allow=hotplug")
-    for name in sorted(set(names.split())):
-        yield f"interface {name}", output("ifquery", name)
-
-
-def read(path: str) -> str:
-    """Return the text of a file; empty if it is none."""
+def read_file(path: str) -> str:
+    """Return the text of a file; empty if the file is missing, unreadable or binary."""
     try:
         return Path(path).read_text()
     except (OSError, UnicodeDecodeError):
         return ""
 
 
-def complete(text: str) -> str:
-    """Return a text without its comments and descriptions, followed by the texts of the scripts
-    that it names.
+def read_properties(names: set[str]) -> dict[str, dict[str, str]]:
+    """Return name -> properties for these units, from one call of systemctl."""
+    if not names:
+        return {}
+    wanted = ",".join(["Id", "FragmentPath", "DropInPaths", *DEPENDENCY_PROPERTIES])
+    output = read_output("systemctl", "show", f"--property={wanted}", "--", *sorted(names))
+    units = {}
+    for block in output.split("\n\n"):
+        properties = {}
+        for line in block.splitlines():
+            key, _, value = line.partition("=")
+            properties[key] = value
+        if "Id" in properties:
+            units[properties["Id"]] = properties
+    return units
+
+
+def find_started_units() -> dict[str, dict[str, str]]:
+    """Return name -> properties for each unit that a boot starts, also by a timer, path or socket.
+
+    systemd needs 2 ms for the properties of a unit, so we ask for each unit only once.
     """
-    seen: set[str] = set()
-    parts = []
-    following = [text]
-    while following:
-        part = re.sub(r"(?m)^\s*([#;]|Description\s*=).*$", "", following.pop())
-        parts.append(part)
-        for path in OWN.findall(part):
-            if path not in seen:
-                seen.add(path)
-                following.append(read(path))
-    return "\n".join(parts)
+    links = []
+    for folder in UNIT_FOLDERS:
+        for suffix in LINK_FOLDER_SUFFIXES:
+            links += map(Path, glob(f"{folder}/*.{suffix}/*"))
+    names = {read_output("systemctl", "get-default").strip()}
+    started: dict[str, dict[str, str]] = {}
+    while new_names := names - started.keys():
+        new_units = read_properties(new_names)
+        # systemctl answers for an alias under the unit's real name, so note the alias as well.
+        started |= {name: {} for name in new_names} | new_units
+        for properties in new_units.values():
+            for dependency in DEPENDENCY_PROPERTIES:
+                names.update(properties.get(dependency, "").split())
+        for link in links:  # systemd may not have read them yet
+            if link.parent.stem in started:
+                names.add(link.name)
+    return started
+
+
+def list_unit_files(properties: dict[str, str]) -> list[str]:
+    """Return the paths of a unit's file, if it has one, and of its drop-ins."""
+    return f"{properties.get('FragmentPath', '')} {properties.get('DropInPaths', '')}".split()
+
+
+def list_init_scripts(started: dict[str, dict[str, str]]) -> list[str]:
+    """Return the System V scripts that systemd starts, because no unit file has their name."""
+    links_by_unit = {}
+    for link in glob("/etc/rc[S2345].d/S*"):
+        links_by_unit[Path(link).name[3:] + ".service"] = link  # `S01apache2` starts apache2
+    units = started | read_properties(links_by_unit.keys() - started.keys())
+    scripts = []
+    for name in sorted(links_by_unit):
+        if not list_unit_files(units.get(name, {})):
+            scripts.append(links_by_unit[name])
+    return scripts
+
+
+def read_boot_texts() -> Iterator[tuple[str, str]]:
+    """Yield the name and the text of each service, script and interface that starts at boot."""
+    started = find_started_units()
+    for name in sorted(started):
+        if name.endswith(".service"):
+            yield name, "\n".join(read_file(path) for path in list_unit_files(started[name]))
+
+    paths = list_init_scripts(started)
+    for pattern in BOOT_SCRIPTS:
+        paths += [path for path in glob(pattern) if os.access(path, os.X_OK)]
+    for service, patterns in FILES_BY_SERVICE.items():
+        if service in started:
+            for pattern in patterns.split():
+                paths += glob(pattern)
+    for path in paths:
+        yield path, read_file(path)
+
+    interfaces = read_output("ifquery", "--list")
+    interfaces += read_output("ifquery", "--list", "--allow=hotplug")
+    for name in sorted(set(interfaces.split())):
+        yield f"interface {name}", read_output("ifquery", name)
+
+
+def add_named_scripts(text: str) -> str:
+    """Return a text followed by the scripts that it names, all without comments or descriptions."""
+    seen_paths: set[str] = set()
+    finished_texts = []
+    pending_texts = [text]
+    while pending_texts:
+        code = REMARK.sub("", pending_texts.pop())
+        finished_texts.append(code)
+        for path in OWN_SCRIPT.findall(code):
+            if path not in seen_paths:
+                seen_paths.add(path)
+                pending_texts.append(read_file(path))
+    return "\n".join(finished_texts)
 
 
 if __name__ == "__main__":
-    print(json.dumps({name: complete(text) for name, text in texts()}))
+    print(json.dumps({name: add_named_scripts(text) for name, text in read_boot_texts()}))

@@ -65,11 +65,11 @@ def test_a_command_that_starts_apache(
 def test_a_text_is_read_with_the_scripts_that_it_names_and_without_comments(
     at_boot: ModuleType, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(at_boot, "OWN", re.compile(rf"{tmp_path}/[\w.]+"))
+    monkeypatch.setattr(at_boot, "OWN_SCRIPT", re.compile(rf"{tmp_path}/[\w.]+"))
     first, second = tmp_path / "first.sh", tmp_path / "second.sh"
     first.write_text(f"# not this\n. {second}\n")
     second.write_text(f"ip addr add\n{first}\n")
-    whole = at_boot.complete(f"ExecStart={first}")
+    whole = at_boot.add_named_scripts(f"ExecStart={first}")
     assert "ip addr add" in whole
     assert "not this" not in whole
 
@@ -88,8 +88,8 @@ def test_units_that_services_and_timers_pull_in_count_and_each_is_asked_for_once
         asked.extend(names)
         return "\n\n".join(f"Id={name}\n{pulls.get(name, '')}".strip() for name in names)
 
-    monkeypatch.setattr(at_boot, "output", output)
-    monkeypatch.setattr(at_boot, "UNITS", ())
-    found = set(at_boot.units()) - {"default.target"}
+    monkeypatch.setattr(at_boot, "read_output", output)
+    monkeypatch.setattr(at_boot, "UNIT_FOLDERS", ())
+    found = set(at_boot.find_started_units()) - {"default.target"}
     assert found == {"a.service", "b.service", "c.service", "t.timer", "t.service"}
     assert sorted(asked) == sorted([*found, "default.target"])
