@@ -13,8 +13,6 @@ from . import chapter_08
 HINT = "run the cell that starts this incident, then your repair, then `halab.incident.check()`"
 MORE = "`halab.incident.hint()` gives three hints; a start with another seed does not count"
 READ = "the chapter, The method"
-#: In the stored answer, this precedes the reason why an attempt has no verdict.
-UNJUDGED = "the last check of this incident could not judge the repair: "
 
 
 def _explain_unsolved(exercise: str, state: str) -> Finding | str:
@@ -35,16 +33,19 @@ def _require_solved(lab: Lab, exercise: str) -> None:
     """Raise Mismatch unless the last attempt at this exercise's incident is solved."""
     name, seed = chapter_08.draw_incident(lab.settings, exercise)
 
-    def read_state() -> str:
+    def read_state() -> tuple[str, str]:
+        """Return the attempt's state, and why its last check had no verdict, if it had none."""
         for attempt in record.read_attempts(lab.settings.paths):
             if (attempt.name, attempt.seed) == (name, seed):
-                is_unjudged = attempt.no_verdict and attempt.state in ("open", "abandoned")
-                return UNJUDGED + attempt.no_verdict if is_unjudged else attempt.state
-        return "not started"
+                return attempt.state, attempt.no_verdict
+        return "not started", ""
 
-    state = answers.ask(read_state, str, "incident", name, str(seed))
-    if state.startswith(UNJUDGED):  # the repair may be right
-        raise LabError(state, fix="run this incident's cells again when the machine is less busy")
+    state, no_verdict = answers.ask(read_state, tuple[str, str], "incident", name, str(seed))
+    if no_verdict and state in ("open", "abandoned"):  # the repair may be right
+        raise LabError(
+            f"the last check of this incident could not judge the repair: {no_verdict}",
+            fix="run this incident's cells again when the machine is less busy",
+        )
     require(
         state == "solved",
         expected=f"your last attempt at the {exercise} incident has passed its check",

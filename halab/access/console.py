@@ -128,8 +128,7 @@ class Console:
             raise
         except pexpect.TIMEOUT:
             self._interrupt()
-            message = f"{self.name} console: `{line}` did not end within {limit:g} s"
-            raise DeadlinePassed(message) from None
+            raise DeadlinePassed.for_command(f"{self.name} console", line, limit) from None
         except pexpect.EOF:
             self._has_plain_shell = False
             message = f"the console of {self.name} closed while `{line}` was running"

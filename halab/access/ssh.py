@@ -256,7 +256,7 @@ class Ssh:
         return self.connect(get_timeout()).open_session(timeout=get_timeout())
 
     def _make_timeout_error(self, command: str, timeout: float) -> DeadlinePassed:
-        return DeadlinePassed(f"{self.node.name}: `{command}` did not end within {timeout:g} s")
+        return DeadlinePassed.for_command(self.node.name, command, timeout)
 
     def _collect(
         self,

@@ -95,7 +95,7 @@ def run_here(
     except subprocess.TimeoutExpired:
         os.killpg(process.pid, signal.SIGKILL)
         process.communicate()
-        raise DeadlinePassed(f"{where}: `{command}` did not end within {timeout:g} s") from None
+        raise DeadlinePassed.for_command(where, command, timeout) from None
     except BaseException:  # the caller was interrupted
         os.killpg(process.pid, signal.SIGKILL)
         process.wait()

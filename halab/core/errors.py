@@ -15,10 +15,10 @@ HalabError                    exit code
 """
 
 import errno
-import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from difflib import get_close_matches
+from typing import NamedTuple
 
 from halab.core import notebook_wording
 from halab.core.plain_values import in_words
@@ -105,8 +105,48 @@ class HostKeyRefused(LabError):
     """A node answered with a host key that is not the one the lab gave it."""
 
 
+class ExpiredWait(NamedTuple):
+    """The state that a wait was for, and its limit in seconds."""
+
+    state: str
+    limit: float
+
+
+class HungCommand(NamedTuple):
+    """A command that did not end, the name of its machine, and its limit in seconds."""
+
+    machine: str
+    line: str
+    limit: float
+
+
 class DeadlinePassed(LabError):
     """A command or a wait took longer than allowed."""
+
+    #: The wait that has expired, if the error is about one.
+    wait: ExpiredWait | None = None
+    #: The command that did not end, if the error is about one.
+    command: HungCommand | None = None
+
+    @classmethod
+    def for_wait(cls, state: str, limit: float, seen: object) -> DeadlinePassed:
+        """Return the error for a state that was not reached within `limit` seconds."""
+        error = cls(f"{state} within {limit:g} s", seen)
+        error.wait = ExpiredWait(state, limit)
+        return error
+
+    @classmethod
+    def for_command(cls, machine: str, line: str, limit: float) -> DeadlinePassed:
+        """Return the error for a command that did not end within `limit` seconds."""
+        error = cls(f"{machine}: `{line}` did not end within {limit:g} s")
+        error.command = HungCommand(machine, line, limit)
+        return error
+
+    def copy_with(self, seen: object, fix: str) -> DeadlinePassed:
+        """Return the error of the same deadline, with a better observation and a fix."""
+        error = DeadlinePassed(self.expected, seen, fix)
+        error.wait, error.command = self.wait, self.command
+        return error
 
     @property
     def seen_in_words(self) -> str:
@@ -116,10 +156,9 @@ class DeadlinePassed(LabError):
 
     def _render_traceback_(self) -> list[str]:
         """Return what IPython prints. An expired wait gets a sentence of its own."""
-        wait = re.fullmatch(r"(.*) within ([\d.]+ s)", self.expected)
-        if not wait:
+        if not self.wait:
             return super()._render_traceback_()
-        lines = [f"We waited {wait[2]} in vain for this: {wait[1]}."]
+        lines = [f"We waited {self.wait.limit:g} s in vain for this: {self.wait.state}."]
         if self.seen_in_words not in ("", _DID_NOT_HAPPEN):
             lines.append(f"  seen: {self.seen_in_words}")
         if self.fix:

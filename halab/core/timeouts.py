@@ -91,7 +91,7 @@ def eventually[T](
         # `give_up` may take longer than the deadline, so after it `poll` has another chance.
         if is_late or (give_up and not _recovering.is_set() and give_up(last_outcome)):
             seen = last_outcome.one_line if isinstance(last_outcome, HalabError) else last_outcome
-            raise DeadlinePassed(f"{what} within {limit:g} s", seen)
+            raise DeadlinePassed.for_wait(what, limit, seen)
         pause = min(now - poll_started, seconds(LONGEST_PAUSE), deadline - now)
         Event().wait(max(every, pause))
         FACT_CACHE.forget()  # `give_up` may have filled the cache

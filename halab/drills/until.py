@@ -59,7 +59,7 @@ def all_ready(lab: Lab) -> dict[str, pacemaker.Status]:
         for node, status in passed.seen.items():
             ready, dc = ", ".join(status.ready) or "none", status.dc or "none"
             views.append(f"{node} sees as ready: {ready}; as DC: {dc}")
-        raise DeadlinePassed(passed.expected, "\n  ".join(views), "crm_mon -1") from None
+        raise passed.copy_with("\n  ".join(views), "crm_mon -1") from None
 
 
 def idle(node: Node) -> bool:
@@ -85,7 +85,7 @@ def runs(lab: Lab, resource: str) -> str:
         for status in lab.each(pacemaker.status).values():
             failures |= {failure for failure in status.failures if resource in failure}
         seen = "; ".join(sorted(failures)) or "nowhere, and no failure"
-        raise DeadlinePassed(passed.expected, seen, "crm_mon -1rf") from None
+        raise passed.copy_with(seen, "crm_mon -1rf") from None
 
 
 def gone(node: Node, *names: str) -> list[str]:

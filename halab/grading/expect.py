@@ -192,9 +192,9 @@ def require_soon[T](
             poll, holds, within=within, what=expected, retry=retry, give_up=settled.make_judge()
         )
     except DeadlinePassed as timeout:
-        # Only the deadline of this wait becomes a Mismatch, and we know it by its text. One that
-        # has passed inside `ask`, such as the timeout of a command, stays an error of the lab.
-        if timeout.expected.startswith(expected):
+        # Only the deadline of this wait becomes a Mismatch. One that has passed inside `ask`, such
+        # as the timeout of a command, stays an error of the lab.
+        if timeout.wait and timeout.wait.state == expected:
             mismatch = Mismatch.about_value(expected, timeout.seen, command)
             mismatch.unobserved = unobserved
             if last_answer:

@@ -145,7 +145,7 @@ class Node:
             if not self.lab.engine.runs(self.identity, "sshd"):  # the boot itself is stuck
                 observation += self._diagnose()
             fix = "halab status" if self.identity.machine else f"halab console {self.name}"
-            raise DeadlinePassed(error.expected, observation, fix) from None
+            raise error.copy_with(observation, fix) from None
 
     @property
     def has_address(self) -> bool:

@@ -19,8 +19,6 @@ from halab.grading.expect import Mismatch
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-#: In the error of a command that did not end, this follows the node's name (`halab.access.ssh`).
-BEFORE_COMMAND = ": `"
 #: A timeout in these parts of `halab/` concerns the lab host or the hypervisor, and no node.
 LAB_MODULES = ("host", "lab/engines", "core/command.py", "access/hypervisor.py")
 
@@ -88,11 +86,10 @@ def _is_lab_healthy(lab: Lab) -> bool:
 
 def _make_finding(timeout: DeadlinePassed) -> Mismatch:
     """Return the finding for a wait that was in vain, or for a command that did not end."""
-    node, is_command, rest = timeout.expected.partition(BEFORE_COMMAND)
-    if not is_command:
+    if not timeout.command:
         finding = Mismatch.about_value(timeout.expected, timeout.seen, "crm_mon -1rf")
         return finding.explain(lambda: f"The check waited in vain until {timeout.expected}.")
-    command, _, ending = rest.rpartition("` ")
-    command = textwrap.shorten(command, 80, placeholder=" …")
-    finding = Mismatch("the command ends", f"it {ending}", "ps -ef --forest")
+    node, line, limit = timeout.command
+    command = textwrap.shorten(line, 80, placeholder=" …")
+    finding = Mismatch("the command ends", f"it did not end within {limit:g} s", "ps -ef --forest")
     return finding.explain(lambda: f"On {node}, `{command}` hangs, although the node answers.")

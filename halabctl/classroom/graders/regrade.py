@@ -20,6 +20,7 @@ from halabctl.classroom.graders import credit
 from halabctl.classroom.graders.required_exercises import find_required
 from halabctl.classroom.job import Job, Outcome
 from halabctl.classroom.job import digest_course as present_course
+from halabctl.migrations import recorded_answers
 
 
 def regrade(
@@ -103,7 +104,7 @@ def _rerun_checks(report: Report, answers: str, checks: dict[str, str], folder: 
     """Grade a report's chapters again from the cluster's recorded answers, in an empty folder."""
     path, answers_path, held_back = (folder / name for name in ("report.json", "answers", "checks"))
     report.save(path)
-    answers_path.write_text(answers)
+    answers_path.write_text(recorded_answers.migrate(answers))
     held_back.mkdir()
     for file, text in checks.items():
         (held_back / file).write_text(text)

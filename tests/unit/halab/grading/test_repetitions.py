@@ -51,7 +51,7 @@ def test_no_error_and_no_check_shows_a_python_value(value):
 
 
 def test_a_wait_in_vain_is_one_sentence():
-    (said,) = DeadlinePassed("Web runs on every node within 30 s", ())._render_traceback_()
+    (said,) = DeadlinePassed.for_wait("Web runs on every node", 30, ())._render_traceback_()
     assert said == "We waited 30 s in vain for this: Web runs on every node."
 
 

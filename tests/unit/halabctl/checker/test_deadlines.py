@@ -21,7 +21,7 @@ def lab_with(**changes):
 
 
 def hang(*_, **__):
-    raise DeadlinePassed("pacemaker01: `stonith_admin --list a` did not end within 12 s")
+    raise DeadlinePassed.for_command("pacemaker01", "stonith_admin --list a", 12)
 
 
 def wait():
