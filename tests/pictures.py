@@ -4,7 +4,8 @@
     python -m tests.pictures desk          # JupyterLab beside a real cluster
 
 The second one needs root and Chromium, and uses a lab of its own. The pictures are written to
-docs/images/. A palette of colours keeps the files small.
+docs/images/. A palette of colours keeps the files small. tests/outputs.py takes the pictures of a
+class's results.
 """
 
 import io
@@ -31,7 +32,7 @@ IMAGES = ROOT / "docs" / "images"
 #: The pages that describe a picture in full. The README has no room for that.
 PAGES = (ROOT / "docs" / "index.md",)
 #: Largest size of each picture, in bytes.
-LARGEST = {"failover": 100_000, "desk": 150_000}
+LARGEST = {"failover": 100_000, "desk": 150_000, "class": 100_000, "feedback": 100_000}
 POWER_CUT = '--watch "power cut"'
 
 

@@ -23,7 +23,7 @@ from halabctl.cli.main import main as _halab
 #: What each exit code means.
 MEANINGS = {
     0: "success",
-    1: "the student's work falls short: the cluster is not in the state that a chapter asks for",
+    1: "the cluster falls short: it has failed a check, a drill or the audit",
     2: "wrong use, or an invalid setting",
     3: "the lab or the machine failed; this is never the student's fault",
     130: "interrupted by Ctrl-C",

@@ -18,7 +18,11 @@ pictures: setup ## redraw the pictures of the README and the book
 	@sh install/setup chromium
 	$(PY) -m tests.pictures
 
+outputs: setup ## renew the manual's outputs of commands, and its pictures of a class's results (PARTS="audit preview": only these, which need no lab)
+	@sh install/setup chromium
+	HALAB_NAME=manual $(PY) -m tests.outputs $(PARTS)
+
 drills: setup ## measure every fault ten times, without and with fencing, and write docs/measured.md; continues after an interruption
 	$(PY) -m tools.campaign
 
-.PHONY: lock record diagrams pictures drills
+.PHONY: lock record diagrams pictures outputs drills

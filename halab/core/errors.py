@@ -4,7 +4,7 @@ HalabError                    exit code
 ├── UsageError                2   wrong use or configuration
 ├── LabError                  3   the lab or the machine failed, never blamed on the student
 │   ├── MachineLacks          3   a program, a privilege or a kernel feature is missing
-│   ├── ImageError            3   the golden root file system could not be built or found
+│   ├── ImageError            3   halab could not build or find the nodes' image
 │   ├── DiskFull              3   a disk of the machine has too little free space
 │   ├── HostDown              3   the lab host is not running, or died
 │   ├── Unreachable           3   a node did not answer in time
@@ -86,7 +86,7 @@ class MachineLacks(LabError):
 
 
 class ImageError(LabError):
-    """The golden root file system could not be built or found."""
+    """halab could not build or find the nodes' image."""
 
 
 class DiskFull(LabError):
@@ -171,13 +171,13 @@ class DeadlinePassed(LabError):
 
 
 class StudentError(HalabError):
-    """The cluster is not in the state asked for."""
+    """The cluster is not in the state that a chapter asks for."""
 
     exit_code = 1
 
 
 class CommandFailed(StudentError):
-    """`check_output`: the command's exit status is not 0."""
+    """A command that ran through `check_output` has exited with a status other than 0."""
 
 
 @contextmanager

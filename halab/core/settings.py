@@ -161,7 +161,7 @@ class Settings(BaseSettings):
         Path("/var/lib/halab"), description="Folder in which labs keep their disks and state."
     )
     cache: Path = Field(
-        Path("/var/cache/halab"), description="Folder of the images, and of the chapters' disks."
+        Path("/var/cache/halab"), description="Folder of the images and the snapshots."
     )
     course: Path | None = Field(
         None, description="Folder with chapters of your own, as an absolute path."

@@ -98,6 +98,16 @@ def test_a_page_of_figures_names_no_day_and_no_commit(name):
     assert re.findall(r"\b\d{4}-\d\d-\d\d\b|\b[0-9a-f]{8}\b", text) == []
 
 
+def test_the_readme_has_exactly_the_names_of_halab_that_the_chapters_use():
+    used = set()
+    for name in chapters.names():
+        for cell in json.loads((ROOT / "notebooks" / f"{name}.ipynb").read_text())["cells"]:
+            if cell["cell_type"] == "code":
+                used.update(re.findall(r"(?<![\w/.-])halab\.(\w+)", "".join(cell["source"])))
+    (listed,) = re.findall(r"(?s)names of halab\]\S+:(.*?)\. ", (ROOT / "README.md").read_text())
+    assert set(re.findall(r"`(\w+)`", listed)) == used
+
+
 def test_the_index_links_every_page_without_a_build():
     links = set(re.findall(r"\]\(([\w-]+\.md)\)", (ROOT / "docs/index.md").read_text()))
     assert links == {page.name for page in ROOT.glob("docs/*.md")} - {"index.md"}
