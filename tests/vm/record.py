@@ -36,8 +36,8 @@ check with that in the first lab. `lxc` means containers, and `vm` emulated mach
 Debian 13 and the kernel's bridge, unless its name says otherwise. The seconds are no benchmark:
 other programs may have shared the processors.
 
-| lab | chapters | checks passed | seconds | cores | date | commit | result |
-|---|---|---|---|---|---|---|---|
+| lab | chapters | checks passed | seconds | cores | result |
+|---|---|---|---|---|---|
 """
 
 
@@ -82,11 +82,11 @@ def problem(lab: str, kept) -> str:
 def page(kept) -> str:
     text = HEAD
     for lab, (last, _) in LABS.items():
-        figures = [""] * 5
+        figures = [""] * 3
         if one := kept.get(lab):
             verdicts = list(one["verdicts"].values())
             figures = [f"{verdicts.count('passed')} of {len(verdicts)}"]
-            figures += [str(one[key]) for key in ("seconds", "cores", "date", "commit")]
+            figures += [str(one[key]) for key in ("seconds", "cores")]
         result = problem(lab, kept) or ("passed" if lab == FIRST else "the same")
         text += f"| {' | '.join([lab, f'01 to {last}', *figures, result])} |\n"
     return text
