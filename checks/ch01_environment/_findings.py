@@ -5,6 +5,7 @@ from contextlib import suppress
 from ipaddress import IPv4Interface
 from typing import NamedTuple
 
+from halab.access.addresses import Place
 from halab.cluster import pacemaker
 from halab.core.errors import HalabError
 from halab.grading import traffic
@@ -15,6 +16,16 @@ from halab.lab.node import Node
 
 INTERFACES = "/etc/network/interfaces"
 NO_UDEV = "eth0 is marked allow-hotplug, and this node has no udev"
+
+
+class HeldAddress(NamedTuple):
+    """An address that a node has, with its prefix and its interface."""
+
+    address: str
+    place: Place
+
+    def __str__(self) -> str:
+        return f"{self.address}{self.place}"
 
 
 class Configured(NamedTuple):
@@ -73,14 +84,14 @@ def explain_not_running(name: str, state: str) -> Finding:
     return Finding(f"{name} is {state}.", f'run `lab.node("{name}").{method}()` in a cell')
 
 
-def explain_address(lab: Lab, wrong: dict[str, list[str]]) -> Finding:
+def explain_address(lab: Lab, wrong: dict[str, list[HeldAddress]]) -> Finding:
     """Explain the addresses of the first node in `wrong`, which maps a name to its addresses.
 
     Without the node's own address, SSH cannot read its files, so the advice uses the console.
     """
     name, addresses = next(iter(wrong.items()))
     own_address = f"{lab.node(name).address}/{lab.settings.subnet.prefixlen}"
-    want = f"{own_address} on eth0"
+    want = HeldAddress(str(lab.node(name).address), Place("eth0", lab.settings.subnet.prefixlen))
     console = f"in a `%%console {name}` cell"
     if not addresses:
         return Finding(
@@ -90,8 +101,9 @@ def explain_address(lab: Lab, wrong: dict[str, list[str]]) -> Finding:
             "correction",
             f"`journalctl -b -u networking --no-pager` {console} shows what the boot refused",
             f"cat {INTERFACES}; ip -4 addr",
+            cause="unknown",
         )
-    if f"{want}, which is down" in addresses:
+    if HeldAddress(want.address, want.place._replace(up=False)) in addresses:
         return Finding(
             f"On {name}, eth0 has the right address, but it is down.",
             f"switch eth0 on {console}, or reboot the node, which also restores its default route",
@@ -104,7 +116,7 @@ def explain_address(lab: Lab, wrong: dict[str, list[str]]) -> Finding:
         )
     extra = next(interface for interface in addresses if interface != want)
     sentence = f"{name} has {extra} besides its own address, {own_address}."
-    if resource := _find_resource_with_ip(lab.node(name), extra.partition("/")[0]):
+    if resource := _find_resource_with_ip(lab.node(name), extra.address):
         return Finding(
             add_cause(sentence, f"the resource {resource} adds it"),
             f"set its parameter `ip` to the virtual IP, {lab.virtual_ip}",

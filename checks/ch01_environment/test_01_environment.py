@@ -9,6 +9,7 @@ from socket import AF_INET
 
 import pytest
 
+from halab.access.addresses import Place
 from halab.access.http import is_listening
 from halab.core.errors import LabError
 from halab.grading.expect import Finding, hinted, require, require_on_every_node, require_soon
@@ -17,7 +18,7 @@ from halab.lab.node import Node
 
 from ..common.node_evidence import explain_invisible_character
 from . import _findings, nat_probe
-from ._findings import Configured
+from ._findings import Configured, HeldAddress
 
 #: A failed check shows the errors and files of these services.
 LOOK_AT = "network"
@@ -125,20 +126,22 @@ def test_addresses(lab: Lab) -> None:
     def is_in_this_network(address: str) -> bool:
         return IPv4Address(address) in lab.settings.subnet and address != str(lab.virtual_ip)
 
-    def read_addresses(node: Node) -> list[str]:
+    def read_addresses(node: Node) -> list[HeldAddress]:
         places = node.seen_addresses
         if places is None:
             raise LabError(f"the addresses of {node.name} cannot be seen", fix="halab status")
         return sorted(
-            f"{address}{place}" for address, place in places.items() if is_in_this_network(address)
+            HeldAddress(address, place)
+            for address, place in places.items()
+            if is_in_this_network(address)
         )
 
-    def find_wrong_addresses() -> dict[str, list[str]]:
+    def find_wrong_addresses() -> dict[str, list[HeldAddress]]:
         by_node = {node: read_addresses(node) for node in lab}
         return {
             node.name: addresses
             for node, addresses in by_node.items()
-            if addresses != [f"{node.address}/{prefix} on eth0"]
+            if addresses != [HeldAddress(str(node.address), Place("eth0", prefix))]
         }
 
     require_soon(

@@ -1,10 +1,12 @@
 """Findings for the checks of chapter 02: each function explains one kind of failure."""
 
 import re
+from dataclasses import dataclass
 from itertools import zip_longest
 
 from halab.cluster import corosync
 from halab.cluster.redaction import redact_line
+from halab.core.errors import UnknownName
 from halab.grading import planted_faults, traffic
 from halab.grading.expect import Finding, listed
 from halab.grading.finding import add_cause
@@ -21,8 +23,6 @@ FILE = "/etc/corosync/corosync.conf"
 RELOAD = "in corosync.conf on every node, then reload corosync"
 RESTART = "in corosync.conf on every node, then restart corosync on each"
 HOW_TO_RELOAD = "`corosync-cfgtool -R` makes all nodes read their file again, but copies nothing"
-#: What `corosync.explain_failed_start` answers when there is no problem.
-WOULD_START = "but it would start"
 #: The least `token` that the checks accept, in ms.
 SHORTEST_TOKEN = 300
 COMMENT_OR_EMPTY_LINE = r"(?m)^\s*(#.*)?\n"
@@ -46,12 +46,13 @@ def _name_nodes(lab: Lab, ids: list[int]) -> str:
 def explain_service(node: Node, _: object) -> Finding:
     """Explain a corosync that does not run."""
     problem = corosync.explain_failed_start(node)
-    if problem == WOULD_START:
+    if problem is None:
         return Finding(
             f"On {node.name}, the service corosync is {read_service_state(node, 'corosync')}.",
             "start it with `systemctl` on each node where it does not run",
             "`systemctl restart corosync`; if it ends again, `journalctl -u corosync` says why",
             "systemctl status corosync",
+            cause="unknown",
         )
     if not node.run("test -e %s", FILE).ok:
         return Finding(
@@ -91,7 +92,7 @@ def _suggest_remedy(node: Node, problem: str) -> str:
 def explain_next_start(lab: Lab) -> Finding | None:
     """Explain a running corosync that would not start again."""
     for name, problem in lab.each(corosync.explain_failed_start).items():
-        if problem != WOULD_START:
+        if problem is not None:
             return Finding(
                 f"On {name}, corosync runs, but its next start would fail: `{problem}`.",
                 _suggest_remedy(lab.node(name), problem),
@@ -100,11 +101,10 @@ def explain_next_start(lab: Lab) -> Finding | None:
     return None
 
 
-def explain_not_effective(node: Node, differences: dict[str, str]) -> Finding:
+def explain_not_effective(node: Node, differences: dict[str, corosync.PendingChange]) -> Finding:
     """Explain the first value that the next start would change."""
     option, *others = differences
-    # Each difference reads "VALUE at the next start, VALUE now".
-    later, _, now = differences[option].removesuffix(" now").partition(" at the next start, ")
+    later, now = differences[option].later, differences[option].now
     if option == "totem.key":  # a secret
         return Finding(f"On {node.name}, corosync would have another `key` after its next start.")
     if option == corosync.SOCKETS:
@@ -123,11 +123,11 @@ def explain_not_effective(node: Node, differences: dict[str, str]) -> Finding:
         command = f"corosync-quorumtool -s; cat {FILE}"
     elif option == "totem.cluster_name":
         hint += "; a reload does not change the name"
-    elif later == "nothing" and re.search("provider|crypto|secauth", option):
+    elif later is None and re.search("provider|crypto|secauth", option):
         hint = "the cluster needs this option, so put it back into corosync.conf on every node"
     if others:
         hint += f"; the next start also changes {listed(f'`{other}`' for other in others[:3])}"
-    later, now = ("unset" if value == "nothing" else f"`{value}`" for value in (later, now))
+    later, now = ("unset" if value is None else f"`{value}`" for value in (later, now))
     return Finding(
         f"On {node.name}, `{option}` is {now} in the running corosync, but would be {later} after "
         "its next start.",
@@ -187,7 +187,7 @@ def _explain_separation(lab: Lab, symptom: str, views: dict[str, list[int]]) -> 
     digest = "sha256sum /etc/corosync/authkey"
     if len(set(lab.each(lambda node: node.run(digest).stdout).values())) > 1:
         if _is_diagnosis_running(lab):
-            return Finding(symptom, HOW_TO_SEARCH, command=journal)
+            return Finding(symptom, HOW_TO_SEARCH, command=journal, cause="unknown")
         if undecrypted:
             return Finding(
                 add_cause(symptom, "nodes with different keys cannot decrypt each other's packets"),
@@ -195,7 +195,6 @@ def _explain_separation(lab: Lab, symptom: str, views: dict[str, list[int]]) -> 
                 command=digest,
             )
     if difference := _compare_files(lab, ignored=COMMENT_OR_EMPTY_LINE):
-        difference = re.sub(r" in line \d+", "", difference)  # counted without the comments
         hint = "give all nodes the same file, and restart corosync on each"
         return Finding(f"{symptom.rstrip('.')}, and {difference}.", hint, command=f"cat {FILE}")
     for node in lab:
@@ -223,11 +222,12 @@ def _compare_files(lab: Lab, ignored: str = "") -> str:
     """Describe how the nodes' corosync.conf differ, apart from text that matches `ignored`."""
     texts = lab.each(lambda node: node.run("cat %s", corosync.find_config_path(node)).stdout)
     return describe_first_difference(
-        {name: re.sub(ignored, "", text) for name, text in texts.items()}
+        {name: re.sub(ignored, "", text) for name, text in texts.items()},
+        names_line=not ignored,  # without that text, the lines have other numbers
     )
 
 
-def describe_first_difference(texts: dict[str, str]) -> str:
+def describe_first_difference(texts: dict[str, str], names_line: bool = True) -> str:
     """Say where one node's corosync.conf departs from the others'; empty if none does."""
     odd, usual = find_odd_node(texts)
     odd_lines, usual_lines = texts[odd].splitlines(), texts[usual].splitlines()
@@ -243,9 +243,8 @@ def describe_first_difference(texts: dict[str, str]) -> str:
         odd_line, usual_line = (
             f"`{line}`" if line else "nothing" for line in (odd_line, usual_line)
         )
-        return (
-            f"corosync.conf has {odd_line} in line {number} on {odd}, but {usual_line} on {usual}"
-        )
+        where = f"in line {number} on {odd}" if names_line else f"on {odd}"
+        return f"corosync.conf has {odd_line} {where}, but {usual_line} on {usual}"
     return ""
 
 
@@ -261,7 +260,9 @@ def explain_other_key(lab: Lab, digests: dict[str, str]) -> Finding | str:
     odd, usual = find_odd_node(digests)
     if _is_diagnosis_running(lab):
         return Finding(
-            f"A file that corosync needs differs between {odd} and {usual}.", HOW_TO_SEARCH
+            f"A file that corosync needs differs between {odd} and {usual}.",
+            HOW_TO_SEARCH,
+            cause="unknown",
         )
     if len(set(digests.values())) == len(digests):
         return "Each node has a different key, but all nodes need the same one."
@@ -338,9 +339,9 @@ def explain_no_cipher(node: Node, _: object) -> Finding | str | None:
     if corosync.is_encrypting(file):
         return None
     for unknown in corosync.find_unknown_options(cmap | file):
-        if re.search("crypt|cipher|secauth", unknown):
-            option, space, guess = unknown.partition(" ")
-            return f"{start} it ignores the unknown option `{option}`{space}{guess}."
+        if re.search("crypt|cipher|secauth", f"{unknown.name} {unknown.closest}"):
+            sentence = f"{start} it ignores the unknown option {unknown.quoted}."
+            return Finding(sentence, cause="ignored option")
     if "totem.crypto_cipher" in file:
         return f"{start} `crypto_cipher` is `none`."
     return f"{start} the section `totem` has no `crypto_cipher`."
@@ -416,13 +417,23 @@ def explain_identity(
     return Finding(f"On {node}, the nodelist {fault}.", f"{hint} {RESTART}{also}")
 
 
-def explain_unknown_options(node: Node, entries: list[str]) -> str:
+@dataclass(frozen=True)
+class UnknownSection:
+    """A section of corosync.conf that corosync does not know."""
+
+    name: str
+
+    def __str__(self) -> str:
+        return f"section {self.name}"
+
+
+def explain_unknown_options(node: Node, entries: list[UnknownName | UnknownSection]) -> Finding:
     """Name the options and sections that corosync ignores."""
     names = []
     for entry in entries:
-        if entry.startswith("section "):
-            names.append(f"the section `{entry.removeprefix('section ')}`")
+        if isinstance(entry, UnknownSection):
+            names.append(f"the section `{entry.name}`")
         else:
-            option, space, suggestion = entry.partition(" ")
-            names.append(f"the option `{option}`{space}{suggestion}")
-    return f"On {node.name}, corosync does not know {listed(names)}."
+            names.append(f"the option {entry.quoted}")
+    sentence = f"On {node.name}, corosync does not know {listed(names)}."
+    return Finding(sentence, cause="ignored option")

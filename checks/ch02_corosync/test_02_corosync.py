@@ -9,7 +9,7 @@ from functools import partial
 import pytest
 
 from halab.cluster import corosync
-from halab.core.errors import HalabError
+from halab.core.errors import HalabError, UnknownName
 from halab.core.timeouts import seconds
 from halab.grading.expect import (
     Finding,
@@ -64,14 +64,13 @@ def _blame_comment(node: Node, mismatch: Mismatch) -> None:
     for number, line in enumerate(text.split("\n"), start=1):
         option, mark, comment = line.strip().partition("#")
         if option and mark and mark + comment in str(mismatch.seen):
-            mismatch.sentence = (
+            finding = Finding(
                 f"On {node.name}, corosync takes the comment `{mark}{comment}` in line {number} of "
-                f"{FILE} for a part of the value."
+                f"{FILE} for a part of the value.",
+                "a comment needs its own line",
+                "move or remove it on every node, then `systemctl restart corosync` on each",
             )
-            mismatch.hint = (
-                "a comment needs its own line\nmove or remove it on every node, then "
-                "`systemctl restart corosync` on each"
-            )
+            mismatch.explain(lambda found: found, finding)
 
 
 @pytest.mark.check(
@@ -91,9 +90,8 @@ def test_service(lab: Lab) -> None:
         if service_state == "active":
             return service_state
         # A trial start has no neighbours, so it cannot promise that the real one succeeds.
-        return f"{service_state}, {corosync.explain_failed_start(node)}".removesuffix(
-            f", {_findings.WOULD_START}"
-        )
+        error = corosync.explain_failed_start(node)
+        return f"{service_state}, {error}" if error else service_state
 
     with hinted(lambda: explain_invisible_character(lab, FILE)), _blame_comments(lab):
         require_on_every_node(
@@ -441,11 +439,11 @@ def test_identities(lab: Lab) -> None:
 def test_known_options(lab: Lab) -> None:
     """corosync knows every option and section in its configuration"""
 
-    def list_unknown(node: Node) -> list[str]:
+    def list_unknown(node: Node) -> list[UnknownName | _findings.UnknownSection]:
         options = corosync.find_unknown_options(corosync.cmap(node))
         file = node.run("cat %s", corosync.find_config_path(node))
         sections = corosync.find_unknown_sections(file.stdout)
-        return options + [f"section {name}" for name in sections]
+        return [*options, *map(_findings.UnknownSection, sections)]
 
     with hinted(lambda: explain_invisible_character(lab, FILE)):
         require_on_every_node(

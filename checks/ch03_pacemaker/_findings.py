@@ -1,9 +1,8 @@
 """Findings for the checks of chapter 03: each function explains one kind of failure."""
 
-import re
-
-from halab.cluster import corosync, pacemaker
+from halab.cluster import causes, corosync, pacemaker
 from halab.cluster.pacemaker import Element, Status
+from halab.core.errors import UnknownName
 from halab.grading.expect import Finding, listed
 from halab.grading.finding import add_cause
 from halab.lab.lab import Lab
@@ -39,6 +38,7 @@ def explain_service(node: Node, state: str) -> Finding:
             f"{start}: it was not started, or it has ended.",
             "start it with `systemctl` on every node; enabling it only affects the next boot",
             "`systemctl start pacemaker`; if it ends again, `journalctl -u pacemaker` says why",
+            cause="unknown",
         )
     return Finding(f"{start}.", command="journalctl -u pacemaker -n 30")
 
@@ -86,27 +86,30 @@ def explain_invalid(node: Node, errors: list[str], cib: Element) -> Finding | st
         return f"On {node.name}, `crm_verify` rejects the configuration: `{errors[0]}`."
     hint = "switch fencing off with the property `stonith-enabled`, until there is a device"
     sentence = "Fencing is on, but the cluster has no fence device, so it would start no resource."
+    more = "`crm configure property stonith-enabled=false`"
     if names := option_names.list_unknown(node, cib):
         sentence = f"Pacemaker ignores the unknown {quote_options(names)}. {sentence}"
         hint = f"delete what is unknown, and {hint}"
-    return Finding(sentence, hint, "`crm configure property stonith-enabled=false`")
+        return Finding(sentence, hint, more, cause="ignored option")
+    return Finding(sentence, hint, more)
 
 
-def quote_options(names: list[str]) -> str:
+def quote_options(names: list[UnknownName]) -> str:
     """Return "option `NAME`" or "options …", each name with the suggestion that follows it."""
-    quoted = listed(re.sub(r"^\S+", r"`\g<0>`", name) for name in names)
+    quoted = listed(name.quoted for name in names)
     return f"{'options' if len(names) > 1 else 'option'} {quoted}"
 
 
-def explain_hindrance(lab: Lab, effect: str, advice: str) -> Finding:
+def explain_hindrance(lab: Lab, effect: str, advice: causes.Advice) -> Finding:
     """Name the effect, and its cause unless that would solve the diagnosis "forgotten"."""
     may_be_planted = (
-        "`maintenance-mode=" in advice and lab.nodes[0].run("test -e %s", trouble.mark_path).ok
+        "maintenance-mode" in advice.options
+        and lab.nodes[0].run("test -e %s", trouble.mark_path).ok
     )
     # The file that marks the diagnosis as begun is never removed. But this chapter has no
     # resources, so a cluster that has some is past the diagnosis, and may be told the cause.
     if may_be_planted and not pacemaker.status(lab.nodes[0]).resources:
-        advice = (
+        advice = causes.Advice(
             "your colleague's change is still there, and it affects the whole cluster: read all of "
             "`crm_mon -1`, and find the property that is new in `crm configure show`"
         )

@@ -2,7 +2,7 @@
 
 from halab.cluster import pacemaker
 from halab.cluster.pacemaker import Element
-from halab.core.errors import add_closest_match
+from halab.core.errors import UnknownName
 from halab.core.shell import Shell
 
 #: The daemons that read cluster options, and describe them (Pacemaker Explained, cluster options).
@@ -15,7 +15,7 @@ _ALSO_IN_DEFAULTS = """
     promoted-max promoted-node-max collocated provides"""
 
 
-def list_unknown(node: Shell, cib: Element) -> list[str]:
+def list_unknown(node: Shell, cib: Element) -> list[UnknownName]:
     """Return the names in crm_config and rsc_defaults that this pacemaker does not know.
 
     If pacemaker knows a similar name, that name follows the unknown one. Raises StudentError when
@@ -31,11 +31,11 @@ def list_unknown(node: Shell, cib: Element) -> list[str]:
         if property_set.get("id") != "cib-bootstrap-options":
             in_further_sets |= {pair.get("name") for pair in property_set}
     for name in _list_names(cib, "crm_config") - known:
-        with_suggestion = add_closest_match(name, known)
+        candidate = UnknownName.among(name, known)
         # Agents and tools keep values of their own in further sets, such as `mysql_replication`.
         # So a name in such a set counts only if it resembles a known one, which suggests a typo.
-        if name not in in_further_sets or with_suggestion != name:
-            unknown.append(with_suggestion)
+        if name not in in_further_sets or candidate.closest:
+            unknown.append(candidate)
 
     # Pacemaker 2.1.5 has no such list.
     answer = node.run("crm_resource --list-options=primitive --all --output-as=xml")
@@ -44,7 +44,7 @@ def list_unknown(node: Shell, cib: Element) -> list[str]:
             _ALSO_IN_DEFAULTS.split()
         )
         unknown += [
-            add_closest_match(name, known) for name in _list_names(cib, "rsc_defaults") - known
+            UnknownName.among(name, known) for name in _list_names(cib, "rsc_defaults") - known
         ]
     return sorted(unknown)
 

@@ -174,6 +174,7 @@ def test_verified(lab: Lab, cib: Element) -> None:
         says=lambda: Finding(
             f"Pacemaker ignores the unknown {_findings.quote_options(unknown)}.",
             "correct or delete it with `crm configure edit` in a node's terminal",
+            cause="ignored option",
         ),
     )
 

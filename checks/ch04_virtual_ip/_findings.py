@@ -2,7 +2,7 @@
 
 import re
 
-from halab.access.addresses import Sight
+from halab.access.addresses import Place, Sight
 from halab.cluster import effective, pacemaker
 from halab.cluster.ignored_options import IgnoredOption, find_ignored
 from halab.cluster.pacemaker import Element
@@ -52,17 +52,17 @@ def explain_arp(lab: Lab, answering: list[str], of_holder: list[str]) -> Finding
     )
 
 
-def explain_placement(address: object, place: str, prefix: int, more: str) -> Finding:
+def explain_placement(address: object, place: Place | str, prefix: int, more: str) -> Finding:
     """Explain an address that is there twice, on another interface, or with a wrong prefix."""
-    if place == "nowhere":
+    if not isinstance(place, Place):
         return Finding(f"No node holds {address} any more.", "`crm_mon -1rf` says why")
-    if " and " in place:
+    if place.again:
         return Finding(
             f"The holder has {address} more than once: as {place}.",
             f"keep only /{prefix} on eth0, and remove the other with `ip addr del`",
         )
     sentence = f"The holder has {address}{place}, but needs it as /{prefix} on eth0."
-    if not place.startswith(f"/{prefix} "):
+    if place.prefix != prefix:
         return Finding(sentence, "set ClusterIP's `cidr_netmask` to the network's prefix", more)
     return Finding(sentence)
 
@@ -77,8 +77,7 @@ def explain_not_sticky(node: Node, cib: Element) -> Finding:
 
 def _concerns_address(option: IgnoredOption) -> bool:
     """Tell whether an ignored option was meant as a default stickiness, or as that of ClusterIP."""
-    _, _, resource = option.place.partition(" of ")
-    return option.meant == STICKINESS and resource in ("", "ClusterIP")
+    return option.meant == STICKINESS and option.resource in ("", "ClusterIP")
 
 
 def explain_stickiness(cib: Element, value: str) -> Finding:
@@ -92,7 +91,8 @@ def explain_stickiness(cib: Element, value: str) -> Finding:
     ignored = [option for option in find_ignored(cib) if _concerns_address(option)]
     if ignored and pacemaker.parse_score(value) < 100:
         sentence, hint = f"{ignored[0].sentence} So ClusterIP has {has}.", ignored[0].hint
-    elif value and not re.fullmatch(r"[+-]?(\d+|INFINITY)", value):
+        return Finding(sentence, hint, more, "crm configure show", cause="ignored option")
+    if value and not re.fullmatch(r"[+-]?(\d+|INFINITY)", value):
         sentence = f"The stickiness `{value}` of ClusterIP is no score, so {effect}."
         hint = "write a score as a whole number without a unit, such as `100`"
     elif cib.findall(f".//primitive[@id='ClusterIP']/meta_attributes/{pair}"):

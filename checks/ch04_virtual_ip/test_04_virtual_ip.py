@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from halab.access.addresses import Sight
+from halab.access.addresses import Place, Sight
 from halab.cluster import effective, pacemaker, resource_tree, scheduler
 from halab.cluster.pacemaker import Element
 from halab.grading.expect import (
@@ -17,6 +17,7 @@ from halab.grading.expect import (
     require_soon,
     require_steady,
 )
+from halab.grading.finding import add_place
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -81,7 +82,7 @@ def test_resource(lab: Lab) -> None:
 )
 def test_one_holder(lab: Lab) -> None:
     """Exactly one node holds the virtual IP, now and a moment later, as seen from outside"""
-    command = f"ip -4 addr | grep {lab.virtual_ip}, on every node"
+    command = add_place(f"ip -4 addr | grep {lab.virtual_ip}", "on every node")
 
     def has_one_holder(sights: dict[str, Sight]) -> bool:
         others = [Sight.NOT_HELD] * (len(sights) - 1)
@@ -178,16 +179,16 @@ def test_well_placed(lab: Lab) -> None:
     """The holder has the address on eth0, with the network's prefix"""
     prefix = lab.settings.subnet.prefixlen
 
-    def read_place() -> str:
+    def read_place() -> Place | str:
         held = holder_names(lab)
         if not held:
             return "nowhere"
         addresses = lab.node(held[0]).seen_addresses or {}
-        return str(addresses.get(str(lab.virtual_ip), "nowhere"))
+        return addresses.get(str(lab.virtual_ip), "nowhere")
 
     require_soon(
         read_place,
-        lambda place: place == f"/{prefix} on eth0",
+        lambda place: place == Place("eth0", prefix),
         within="resource",
         expected=f"{lab.virtual_ip}/{prefix} on eth0",
         command=f"ip -4 addr | grep {lab.virtual_ip}",
@@ -318,7 +319,7 @@ def _require_clean_stop(lab: Lab, cib: Element) -> None:
                 f"with `lvs_support`, the agent restores what {state_file} notes: remove that file"
             )
             more = f"run `rm {state_file}` on {node.name}"
-            return Finding(sentence, hint, more, f"cat {state_file}, on {node.name}")
+            return Finding(sentence, hint, more, add_place(f"cat {state_file}", f"on {node.name}"))
         return Finding(sentence, "compare the agent IPaddr2 there with that of another node")
 
     require_on_every_node(

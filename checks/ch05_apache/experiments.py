@@ -124,7 +124,9 @@ def _observe_power_on(watch: Watch) -> dict[str, Fact]:
 
 def _observe_mistake(watch: Watch) -> dict[str, Fact]:
     failures = [
-        failure for failure in pacemaker.status(watch.lab.nodes[0]).failures if "Mistake" in failure
+        failure
+        for failure in pacemaker.status(watch.lab.nodes[0]).failures
+        if "Mistake" in failure.resource
     ]
     why = "After each failed start, the cluster tries the next node."
     return {

@@ -430,8 +430,10 @@ def test_tidy(lab: Lab) -> None:
         """Return resource -> its state in words, for all that this chapter judges."""
         places.pop(node.name, None)
         status, roles = pacemaker.status(node), symptoms.read_roles(node)
-        failed_starts = [failure for failure in status.failures if "_start_" in failure]
-        stopped = "does not run" + "".join(f" ({failure})" for failure in failed_starts)
+        failed_starts = [failure for failure in status.failures if failure.task == "start"]
+        stopped = "does not run" + "".join(
+            f" ({text})" for text in pacemaker.merge_failures(failed_starts)
+        )
         # crm_mon follows the order of the CIB, which says nothing to the reader.
         ordered = sorted(status.resources, key=lambda name: (name not in want, name))
         states = {}

@@ -337,11 +337,13 @@ def explain_second_move(node: Node, cut: Cut) -> Finding:
     return _explain_constraints(node, sentence) or Finding(sentence)
 
 
-def explain_failed_operation(lab: Lab, cuts: list[Cut], failure: str) -> Finding | str:
+def explain_failed_operation(
+    lab: Lab, cuts: list[Cut], failure: pacemaker.Failure
+) -> Finding | str:
     """Explain an operation that failed during the power cuts."""
     sentence = f"During the power cuts, an operation failed: `{failure}`."
     for cut in cuts:
-        if cut.unserved and cut.successor in failure:
+        if cut.unserved and cut.successor == failure.node:
             return explain_unserved(lab, sentence, cut.unserved)
     return sentence
 

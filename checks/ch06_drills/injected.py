@@ -49,7 +49,7 @@ class Injected:
     start: float
     doubles: tuple[Double, ...]
     home: str
-    failures: tuple[str, ...]
+    failures: tuple[pacemaker.Failure, ...]
 
 
 @dataclass(frozen=True)
@@ -198,7 +198,7 @@ def kill_apache(lab: Lab) -> Injected:
                 with faults.killed(victim, "apache2"), suppress(DeadlinePassed):
                     until.silent(probe)
                     eventually(lambda: probe.now, within=LOST_AFTER)
-                    progress_events.report_step(f"the page is back after {probe.longest:.0f} s")
+                    drill_progress.report_result("the page is back", probe.longest)
                 until.idle(lab.nodes[0])
             return _measure(lab.nodes[0], probe.read_journals(victim, elsewhere=False))
         finally:

@@ -18,6 +18,7 @@ from halab.lab.lab import Lab
 from halab.lab.node import Node
 
 from ..common.facts import find_starting_units
+from ..common.symptoms import describe_down_unit
 
 #: Seconds that a node may take to serve, after the cluster has noticed that another one died.
 SERVES_WITHIN = 10.0
@@ -106,8 +107,9 @@ def await_return(node: Node, peer: Node) -> str:
             retry=(StudentError,),
         )
     except DeadlinePassed:
-        reason = units.explain_why_down(node) or "its daemons run, but the cluster does not see it"
-        return f"did not come back: {reason}"
+        if unit := units.find_down_unit(node):
+            return describe_down_unit(unit, "did not come back: ")
+        return "did not come back: its daemons run, but the cluster does not see it"
     if obstacle:
         return obstacle
     with suppress(DeadlinePassed):  # a node sets its own standby a moment after it joined
@@ -128,10 +130,10 @@ def _find_obstacle(node: Node, peer: Node) -> str | None:
     # The node is offline. That is no obstacle while it boots, or while a timer may still start it.
     if node.run("systemctl is-system-running").stdout.strip() in ("initializing", "starting"):
         return None
-    reason = units.explain_why_down(node)
-    if reason and not re.search(" is (masked|failed)", reason) and _has_timer(node):
+    unit = units.find_down_unit(node)
+    if not unit or (unit.state not in ("masked", "failed") and _has_timer(node)):
         return None
-    return f"did not come back: {reason}" if reason else None
+    return describe_down_unit(unit, "did not come back: ")
 
 
 def _has_timer(node: Node) -> bool:

@@ -13,6 +13,7 @@ from halab.core.process import Process
 from halab.core.timeouts import full_waits
 from halab.drills import until
 from halab.grading.expect import describe, listed, require, require_on_every_node
+from halab.grading.finding import add_place
 from halab.grading.needs import needs_met
 from halab.host import saved_clusters
 from halab.lab import predictions
@@ -482,7 +483,7 @@ def test_nothing_failed(lab: Lab, cuts: list[Cut]) -> None:
     require(
         not failures,
         expected="no failed operation",
-        observed=failures,
+        observed=pacemaker.merge_failures(failures),
         command="journalctl --priority warning",
         says=lambda: _findings.explain_failed_operation(lab, cuts, failures[0]),
     )
@@ -504,7 +505,7 @@ def test_expected_gap(lab: Lab) -> None:
         tested,
         expected="a prediction in seconds, and then a power cut",
         observed="none in this lab",
-        command="ledger, in the chapter",
+        command=add_place("ledger", "in the chapter"),
         says=lambda: "This lab has no prediction of the gap that a power cut has tested.",
     )
     # A margin is the seconds by which the prediction exceeds token + consensus.
@@ -516,7 +517,7 @@ def test_expected_gap(lab: Lab) -> None:
         any(-shortfall < margin <= 5 * _get_slowness(lab) for margin in margins),
         expected="a prediction above token + consensus, by 5 s at most",
         observed=f"by {margins[-1]:.1f} s",
-        command="ledger, in the chapter",
+        command=add_place("ledger", "in the chapter"),
         says=lambda: _findings.explain_prediction(tested[-1], 5 * _get_slowness(lab)),
     )
 
@@ -566,6 +567,6 @@ def test_predicted(lab: Lab) -> None:
         not missing,
         expected=f"{len(drills)} drills in your ledger",
         observed=f"not yet: {', '.join(missing)}",
-        command="ledger, in the chapter",
+        command=add_place("ledger", "in the chapter"),
         says=lambda: f"Your ledger has no result yet for these drills: {listed(missing)}.",
     )

@@ -397,7 +397,6 @@ def explain_unfenced(node: Node, drill: Drill) -> Finding:
         return Finding(sentence, command="journalctl -t pacemaker-fenced")
     last, device = drill.attempts[-1], _find_last_device(node, drill)
     params = device.params if device else {}
-    step, command = "read the agent's error in the journal", "journalctl -t pacemaker-fenced"
     if last.startswith("Couldn't find"):
         cause = "the fencer found no device for it"
         if pacemaker.cib(node).find(".//fencing-level") is not None:
@@ -412,6 +411,9 @@ def explain_unfenced(node: Node, drill: Drill) -> Finding:
         sentence = add_cause(sentence, f"the fencer waited for {listed(delays or ['a delay'])}")
         step = "shorten or delete that delay"
         command = f"{PRIMITIVES} type:property"
+    else:
+        hint = f'the fencer wrote "{last}"; read the agent\'s error in the journal'
+        return Finding(sentence, hint, command="journalctl -t pacemaker-fenced", cause="unknown")
     return Finding(sentence, f'the fencer wrote "{last}"; {step}', command=command)
 
 

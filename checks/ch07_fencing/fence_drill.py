@@ -29,6 +29,8 @@ lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
 from ..common import stonith
+from ..common.drill_progress import report_elapsed
+from ..common.symptoms import describe_down_unit
 
 #: Seconds between two samples of the machines.
 EVERY = 0.1
@@ -304,7 +306,7 @@ def drill_node(lab: Lab, victim: Node, *, served: bool) -> Drill:
 
 
 def _report_progress(machines: Machines, text: str) -> None:
-    progress_events.report_step(f"{text} after {time.monotonic() - machines.zero:.0f} s")
+    report_elapsed(machines.zero, text)
 
 
 def _ask_fencers(
@@ -368,7 +370,8 @@ def _wait_for_return(lab: Lab, victim: Node) -> str:
     # The task allows a delay at boot of almost a minute.
     missing = _await_step("all nodes are ready", lambda: _are_all_ready(lab), within="election")
     if missing:
-        return units.explain_why_down(victim) or missing
+        unit = units.find_down_unit(victim)
+        return describe_down_unit(unit) if unit else missing
     return ""
 
 

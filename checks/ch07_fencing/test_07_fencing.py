@@ -18,6 +18,7 @@ from halab.grading.expect import (
     require_on_every_node,
     require_soon,
 )
+from halab.grading.finding import add_place
 from halab.grading.needs import needs_met
 from halab.lab.fence_config import STRANGER
 from halab.lab.fence_device import FenceDevice
@@ -404,7 +405,9 @@ def _can_fence(answers: dict[str, str]) -> bool:
     One device must work. The others may fail at once, because the fencer then tries the next.
     """
     others = set(answers.values()) - {"on"}
-    return "on" in answers.values() and all(answer.startswith("exit status") for answer in others)
+    return "on" in answers.values() and all(
+        isinstance(answer, stonith.AgentError) for answer in others
+    )
 
 
 def _read_power_states(node: Node) -> dict[str, dict[str, str]]:
@@ -718,7 +721,7 @@ def test_never_two(lab: Lab, drills: tuple[Drill, ...]) -> None:
         not names,
         expected="one holder or none at any time",
         observed=f"held at the same time by {describe(sorted(names))}",
-        command="ip -4 addr, on every node",
+        command=add_place("ip -4 addr", "on every node"),
         says=lambda: _findings.explain_two_holders(
             lab.nodes[0], next(drill for drill in drills if drill.doubles)
         ),

@@ -54,7 +54,7 @@ class SiteProbe(Probe):
         """Tell whether a page comes back after a fault at this time of the probe's clock."""
         if not wait_for(lambda: self.since(fault), "resource"):
             return False
-        progress_events.report_step(f"the page is back after {self.longest:.0f} s")
+        drill_progress.report_result("the page is back", self.longest)
         return True
 
     def outage(self, victim: Node, server: str | None, *, ended: bool) -> Outage:
@@ -219,7 +219,7 @@ class Site:
         if not wait_for(self._is_healthy, WAITS["boot"] + WAITS["election"]):
             return "not all nodes are ready" if self.server() else "the page did not come back"
         drill_progress.report_elapsed(started, "the page is back")
-        return "; ".join(pacemaker.status(self.lab[1]).failures)
+        return "; ".join(pacemaker.merge_failures(pacemaker.status(self.lab[1]).failures))
 
     def _await_equal_sleeps(self, *booting: Node) -> bool:
         """Wait until only a sleep holds these nodes back, and tell whether we may end it.

@@ -236,16 +236,13 @@ def explain_several_holders(side: Lab) -> Finding | None:
     return Finding(add_cause(sentence, each), hint, command=f"grep {option} {KEEPALIVED}")
 
 
-def explain_left_behind(side: Lab, mover: str, finding: str) -> Finding:
+def explain_left_behind(side: Lab, mover: str, finding: str, node_name: str) -> Finding:
     """Explain an address that did not follow HAProxy.
 
-    `mover` is "pacemaker" or "keepalived", and `side` the lab with its address. `finding` is from
-    `proxies.wandering_proxy`.
+    `mover` is "pacemaker" or "keepalived", and `side` the lab with its address. `finding` and
+    `node_name` are the fields of a `proxies.LeftBehind`.
     """
-    # A grading stores only this text, and its first clause names the node to look at.
-    words = finding.partition(";")[0].split()
-    named = [node for node in side if node.name in words]
-    node = named[0] if named else side.node(side.holder() or 1)
+    node = side.node(node_name or side.holder() or 1)
     sentence = f"The address {side.virtual_ip} did not follow HAProxy: {finding}."
     if mover == "pacemaker":
         cause = clone_findings.find_colocation_flaw(pacemaker.cib(node), "ClusterIP", "ProxyClone")

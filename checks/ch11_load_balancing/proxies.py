@@ -7,6 +7,7 @@ the name of the drill's function.
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from functools import partial
 
 from halab.access.http import ask, is_listening
@@ -245,14 +246,24 @@ def _find_lossy_places(lab: Lab, drill: Callable[[Lab], Requests], places: Place
 # -- addresses that follow HAProxy -----------------------------------------------------------------
 
 
-def wandering_proxy(lab: Lab) -> Findings:
+@dataclass(frozen=True)
+class LeftBehind:
+    """How an address has failed to follow HAProxy, and the node to look at, if we know one."""
+
+    text: str
+    node: str = ""
+
+
+def wandering_proxy(lab: Lab) -> dict[str, LeftBehind]:
     """Let HAProxy run on one node after the other, and see whether both addresses follow it.
 
-    The places of the findings are "pacemaker" and "keepalived".
+    Returns what went wrong, under the name of the address's mover: "pacemaker" or "keepalived".
     """
     sides = two_addresses.get_labs_by_mover(lab)
     # Without keepalived, we still test the other address.
-    findings = {name: "no node has it" for name, side in sides.items() if not holder_names(side)}
+    findings = {
+        name: LeftBehind("no node has it") for name, side in sides.items() if not holder_names(side)
+    }
     home_index = lab.nodes.index(lab.node(sides["keepalived"].holder() or lab.holder() or 1))
     with _steer(lab, "ProxyClone") as keep_off:
         for heir in lab.nodes[home_index + 1 :] + lab.nodes[: home_index + 1]:
@@ -269,7 +280,7 @@ def _list_proxy_nodes(lab: Lab) -> tuple[str, ...]:
 
 def _check_addresses_follow(
     lab: Lab, sides: dict[str, Lab], heir: Node, keep_off: Callable[[str, str], None]
-) -> Findings:
+) -> dict[str, LeftBehind]:
     """Let only `heir` run HAProxy, and return what is wrong with each address.
 
     `sides` maps "pacemaker" or "keepalived" to a view of the lab whose virtual IP is the address
@@ -278,7 +289,8 @@ def _check_addresses_follow(
     progress_events.report_step(f"letting only {heir.name} run HAProxy")
     keep_off("ne", heir.name)
     if not wait_for(lambda: _list_proxy_nodes(lab) == (heir.name,), WAITS["resource"]):
-        return dict.fromkeys(sides, f"the cluster did not run HAProxy on {heir.name} alone")
+        text = f"the cluster did not run HAProxy on {heir.name} alone"
+        return dict.fromkeys(sides, LeftBehind(text, heir.name))
     waiting = dict(sides)
 
     def have_arrived() -> bool:
@@ -293,13 +305,13 @@ def _check_addresses_follow(
     holders_by_mover = {name: holder_names(side) for name, side in waiting.items()}
     for name, holders in holders_by_mover.items():
         if holders == [heir.name]:
-            findings[name] = f"{heir.name} took it, but a client gets no page there"
+            text = f"{heir.name} took it, but a client gets no page there"
+            findings[name] = LeftBehind(text, heir.name)
         elif len(holders) != 1:
-            findings[name] = (
-                f"HAProxy ran on {heir.name}; holders of the address: {describe(holders)}"
-            )
+            text = f"HAProxy ran on {heir.name}; holders of the address: {describe(holders)}"
+            findings[name] = LeftBehind(text, heir.name)
         elif name == "pacemaker" or not _does_address_leave(sides[name], holders[0], keep_off):
-            findings[name] = f"it stayed on {holders[0]} without HAProxy"
+            findings[name] = LeftBehind(f"it stayed on {holders[0]} without HAProxy", holders[0])
     return findings
 
 

@@ -30,7 +30,7 @@ from ..common.lab_views import make_address
 from ..common.marker import check
 from ..common.problem import Problem, explain_on_node
 from . import _findings, back_ends, next_start, proxies, two_addresses
-from .proxies import Findings
+from .proxies import Findings, LeftBehind
 
 #: A failed check shows the errors and files of these services.
 LOOK_AT = "corosync pacemaker apache haproxy keepalived"
@@ -425,21 +425,23 @@ def test_vrrp(lab: Lab, cib: Element) -> None:
 
 
 @pytest.fixture(scope="module")
-def proxy_stopped(lab: Lab) -> Findings:
-    return run_drill(proxies.wandering_proxy, lab, Findings)
+def proxy_stopped(lab: Lab) -> dict[str, LeftBehind]:
+    return run_drill(proxies.wandering_proxy, lab, dict[str, LeftBehind])
 
 
-def _require_address_followed(lab: Lab, findings: Findings, mover: str, command: str) -> None:
+def _require_address_followed(
+    lab: Lab, findings: dict[str, LeftBehind], mover: str, command: str
+) -> None:
     """Raise Mismatch unless the address of `mover` has followed HAProxy in the drill."""
-    finding = findings.get(mover, "")
+    finding = findings.get(mover, LeftBehind(""))
     expected = "the address moves to a node with HAProxy, and a client gets a page there"
     require(
-        not finding,
+        not finding.text,
         expected=expected,
-        observed=finding,
+        observed=finding.text,
         command=command,
         says=lambda: _findings.explain_left_behind(
-            two_addresses.get_labs_by_mover(lab)[mover], mover, finding
+            two_addresses.get_labs_by_mover(lab)[mover], mover, finding.text, finding.node
         ),
     )
 
@@ -451,7 +453,7 @@ def _require_address_followed(lab: Lab, findings: Findings, mover: str, command:
     "Pacemaker Explained, Clone Constraints",
     "balanced",
 )
-def test_with_proxy(lab: Lab, proxy_stopped: Findings) -> None:
+def test_with_proxy(lab: Lab, proxy_stopped: dict[str, LeftBehind]) -> None:
     """The virtual IP leaves a node without HAProxy"""
     _require_address_followed(lab, proxy_stopped, "pacemaker", "crm configure show type:colocation")
     # The drill has stopped HAProxy. What follows its death is up to the monitor.
@@ -476,6 +478,6 @@ def test_with_proxy(lab: Lab, proxy_stopped: Findings) -> None:
     "keepalived.conf(5)",
     "vrrp",
 )
-def test_follows(lab: Lab, proxy_stopped: Findings) -> None:
+def test_follows(lab: Lab, proxy_stopped: dict[str, LeftBehind]) -> None:
     """Keepalived's address leaves a node without HAProxy"""
     _require_address_followed(lab, proxy_stopped, "keepalived", "journalctl --unit keepalived")

@@ -15,7 +15,7 @@ from halab.desk.picture import Picture
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
-from ..common import lanes
+from ..common import drill_progress, lanes
 from ..common.crash_test import wait_for
 from ..common.drill_steps import drop_packets, forget_failures
 from ..common.lab_views import make_address
@@ -108,7 +108,7 @@ def await_heir(client: Writer, off: float) -> None:
         progress_events.Step("now", "waiting for the fencing, and for a promotion")
     )
     if later := _await_acknowledgements(client, ROWS_AFTER, since=off, within="failover"):
-        progress_events.report_step(f"{later[0].server} takes rows after {later[0].at - off:.0f} s")
+        drill_progress.report_result(f"{later[0].server} takes rows", later[0].at - off)
 
 
 def _crash(victim: Node, patience: str | float) -> Rows:

@@ -221,7 +221,7 @@ def lose_each_other(lab: Lab) -> Split:
 def find_return_problem(node: Node) -> str:
     """Return the first thing that a member lacks after the split; empty if nothing."""
     if (state := read_service_state(node, "corosync")) != "active":
-        return f"corosync is {state}, {corosync.explain_failed_start(node)}"
+        return f"corosync is {state}, {corosync.explain_failed_start(node) or 'but it would start'}"
     if problem := find_vote_problem(node):
         return problem
     if (count := count_links(node)) < 2:

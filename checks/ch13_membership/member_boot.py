@@ -28,7 +28,7 @@ def parse_settings(answer: str) -> dict[str, str]:
     return settings
 
 
-def _find_unloaded_settings(node: Node) -> dict[str, str]:
+def _find_unloaded_settings(node: Node) -> dict[str, corosync.PendingChange]:
     """Return the settings that would differ after a start of corosync, also the device's."""
     running = corosync.ask(node, corosync.SETTINGS_COMMAND)
     started = trial_start.run(node, "corosync.service", corosync.SETTINGS_COMMAND)

@@ -85,6 +85,7 @@ def describe_unit(node: Node, unit: str) -> str:
         f"correct what its journal on {node.name} reports, and restart {unit}",
         f"after several failures, systemd needs `systemctl reset-failed {unit}` first",
         f"journalctl -u {unit} -n 20",
+        cause="unknown",
     )
 
 

@@ -111,22 +111,19 @@ def explain_no_secondary(lab: Lab, problem: str) -> Finding:
     return Finding(sentence, hint, command=f"pcs constraint --full; {DUMP}")
 
 
-def explain_failed_takeover(lab: Lab, problem: str) -> Finding | None:
-    """Explain lost orders or a failed fencing after the power cut.
-
-    A grading stores only the text `problem`, so we know the two cases by their fixed words.
-    """
+def explain_failed_takeover(lab: Lab, cut: shop.PowerCut) -> Finding | None:
+    """Explain lost orders or a failed fencing after the power cut."""
     first = lab[1]
-    if shop.LOST in problem:
+    if cut.has_lost_orders:
         unit = first.run("systemctl cat orders").stdout
         commands = listed(f"`{line}`" for line in re.findall(r"(?m)^Exec.*", unit))
         return Finding(
-            f"After the power cut, the other node lacked orders ({problem}).",
+            f"After the power cut, the other node lacked orders ({cut.during}).",
             f"the shop must sync each order to {drbd.FOLDER}/orders, and nothing may empty that "
             f"file; its unit has {commands}",
             command="systemctl cat orders; cat /usr/local/bin/orders",
         )
-    if shop.UNFENCED not in problem:
+    if not cut.is_unfenced:
         return None
     options = pacemaker.get_nvpairs(pacemaker.cib(first), "crm_config")
     for device in stonith.read_devices(first).values():

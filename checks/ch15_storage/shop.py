@@ -45,8 +45,8 @@ done"""
 NO_DELAY = "tc qdisc del dev eth0 root"
 
 
-#: The two ways in which a power cut goes wrong, as a drill's stored result has them.
-LOST, UNFENCED = "acknowledged orders lost", "its fencing fails again and again"
+#: What we see of a node that cannot take over, because it cannot fence its peer.
+UNFENCED = "its fencing fails again and again"
 
 
 def missing(lab: Lab) -> dict[str, object]:
@@ -136,7 +136,7 @@ class Orders:
         return f"protocol {self.protocol}, {'with' if self.file == SAFE else 'without'} fsync"
 
     def __repr__(self) -> str:
-        return f"{self.way}: {len(self.lost)} of {len(self.sent)} {LOST}"
+        return f"{self.way}: {len(self.lost)} of {len(self.sent)} acknowledged orders lost"
 
     @contextmanager
     def keep_placing(self, lab: Lab) -> Iterator[None]:
@@ -263,21 +263,31 @@ def bring_back(node: Node) -> str:
     return double_mounts[0] if double_mounts else ""
 
 
-def lose_the_primary(lab: Lab) -> Verdicts:
+@dataclass(frozen=True)
+class PowerCut(Verdicts):
+    """What went wrong at a power cut, and whether that was a loss of orders or a failed fencing."""
+
+    has_lost_orders: bool = False
+    is_unfenced: bool = False
+
+
+def lose_the_primary(lab: Lab) -> PowerCut:
     """Cut the primary's power while a client places orders, and bring that node back.
 
     Return what went wrong in the failover, and what went wrong when the node came back.
     """
     server = wait_for_server(lab)
+    has_lost_orders = is_unfenced = False
     try:
         (client,) = cut_power(server, [SAFE], 3)
+        has_lost_orders = bool(client.lost)
         failover_problem = repr(client) if client.lost else ""
         if not failover_problem and not place_order(
             lab, SAFE, "after the failover", seconds("http")
         ):
             failover_problem = "after the failover, the service acknowledges no order"
     except StudentError as error:
-        failover_problem = error.one_line
+        failover_problem, is_unfenced = error.one_line, error.seen == UNFENCED
     finally:
         rejoin_problem = bring_back(server) if server.state != "running" else ""
     # `cut_replication` shows that the other node may be promoted again. Ask that of this one, too.
@@ -287,7 +297,7 @@ def lose_the_primary(lab: Lab) -> Verdicts:
         or wait_for(lambda: could_take_over(server), "daemon", every=EVERY)
     ):
         rejoin_problem = f"{server.name} has an equal copy again, but would not be promoted"
-    return Verdicts(failover_problem, rejoin_problem)
+    return PowerCut(failover_problem, rejoin_problem, has_lost_orders, is_unfenced)
 
 
 # -- only replication fails ------------------------------------------------------------------------

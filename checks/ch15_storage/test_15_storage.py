@@ -398,8 +398,8 @@ def test_forgiven(partition: Verdicts) -> None:
 
 
 @pytest.fixture(scope="module")
-def power_cut(lab: Lab) -> Verdicts:
-    return run_drill(shop.lose_the_primary, lab, Verdicts)
+def power_cut(lab: Lab) -> shop.PowerCut:
+    return run_drill(shop.lose_the_primary, lab, shop.PowerCut)
 
 
 @check(
@@ -409,14 +409,14 @@ def power_cut(lab: Lab) -> Verdicts:
     f"{SBD}; {GUIDE}, Replication modes",
     "forgiven",
 )
-def test_no_loss(power_cut: Verdicts) -> None:
+def test_no_loss(power_cut: shop.PowerCut) -> None:
     """After a power cut, the other node serves every acknowledged order"""
     require(
         not power_cut.during,
         expected="the other node takes over, and has every acknowledged order",
         observed=power_cut.during,
         command="pcs status",
-        says=lambda: _findings.explain_failed_takeover(get_current_lab(), power_cut.during),
+        says=lambda: _findings.explain_failed_takeover(get_current_lab(), power_cut),
     )
 
 
@@ -427,7 +427,7 @@ def test_no_loss(power_cut: Verdicts) -> None:
     f"{GUIDE}, Integrating DRBD with Pacemaker clusters",
     "no_loss",
 )
-def test_returns(power_cut: Verdicts) -> None:
+def test_returns(power_cut: shop.PowerCut) -> None:
     """The dead node returns as the secondary, and never mounts beside the primary"""
     require(
         not power_cut.after,

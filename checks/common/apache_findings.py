@@ -8,7 +8,7 @@ from halab.cluster.redaction import redact_parameters
 from halab.core.command import quote
 from halab.grading import traffic
 from halab.grading.expect import Finding, listed
-from halab.grading.finding import add_cause
+from halab.grading.finding import add_cause, add_place
 from halab.lab.node import Node
 
 from ..trouble import is_diagnosis_running
@@ -33,7 +33,7 @@ def _quote_wrong_listen_lines(node: Node, address: object, port: int) -> str:
 def explain_start_error(node: Node, parameters: Mapping[str, str], error: str) -> Finding:
     """Explain `error`, the first error that the agent printed when it started Apache."""
     name, file = node.name, parameters.get("configfile", MAIN_CONFIG)
-    config_test = f"{quote('apache2ctl -t -f %s', file)}, on {name}"
+    config_test = add_place(quote("apache2ctl -t -f %s", file), f"on {name}")
     rule = f"`configfile` must name Apache's main configuration file, on Debian {MAIN_CONFIG}"
     remedy = (
         f"`crm resource param WebSite set configfile {MAIN_CONFIG}`, then `crm resource cleanup`"
@@ -43,7 +43,7 @@ def explain_start_error(node: Node, parameters: Mapping[str, str], error: str) -
             f"WebSite has `configfile={file}`, but {name} has no such file.",
             f"{rule}, and every node needs that file: the cluster copies none",
             remedy if file != MAIN_CONFIG else "",
-            f"{SHOW_WEBSITE}; {quote('ls -l %s', file)}, on {name}",
+            add_place(f"{SHOW_WEBSITE}; {quote('ls -l %s', file)}", f"on {name}"),
         )
     if "No MPM loaded" in error and file != MAIN_CONFIG:
         sentence = f"WebSite has `configfile={file}`, but Apache cannot start from that file alone."
@@ -57,17 +57,19 @@ def explain_start_error(node: Node, parameters: Mapping[str, str], error: str) -
         return Finding(sentence, f"correct {places[-1]} on {name}", command=config_test)
     if "http client" in error:
         hint = f"install wget on {name}: the agent fetches the status page with it"
-        return Finding(sentence, hint, command=f"type wget curl, on {name}")
+        return Finding(sentence, hint, command=add_place("type wget curl", f"on {name}"))
     if "failed to run command" in error:
         agent = "/usr/lib/ocf/resource.d/heartbeat/apache"
         return Finding(
             f"{name} cannot run the agent {agent}.",
             "restore it there: reinstall the package that `dpkg -S` names for this file",
-            command=f"ls -l {agent}, on {name}",
+            command=add_place(f"ls -l {agent}", f"on {name}"),
         )
     if re.search("(invalid|bad) (user|group)", error):
         hint = "`APACHE_RUN_USER` and `APACHE_RUN_GROUP` in /etc/apache2/envvars must exist there"
-        return Finding(sentence, hint, command=f"grep APACHE_RUN /etc/apache2/envvars, on {name}")
+        return Finding(
+            sentence, hint, command=add_place("grep APACHE_RUN /etc/apache2/envvars", f"on {name}")
+        )
     if folder := MISSING_FOLDER.search(error):
         return Finding(
             f"Apache cannot start on {name}, because the folder {folder[1]} is missing there.",
@@ -97,7 +99,7 @@ def _explain_status_page_error(node: Node, parameters: Mapping[str, str]) -> Fin
             "`statusurl` must name /server-status at an address and a port where Apache listens",
             "`statusurl=http://127.0.0.1/server-status` works with `Listen 80` in "
             "/etc/apache2/ports.conf",
-            f"{SHOW_WEBSITE}; {SHOW_LISTEN}, on {name}",
+            add_place(f"{SHOW_WEBSITE}; {SHOW_LISTEN}", f"on {name}"),
         )
     given = listed(f"`{setting}`" for setting in redact_parameters(parameters))
     pattern = f"`testregex={parameters['testregex']}`" if "testregex" in parameters else "HTML"
@@ -134,7 +136,7 @@ def explain_taken_port(node: Node, listener: str) -> Finding:
         f"On {node.name}, port 80 is taken by {listener}, so the cluster could not start Apache "
         "there.",
         "stop that program, and whatever starts it",
-        command=f"ss -ltnp, on {node.name}",
+        command=add_place("ss -ltnp", f"on {node.name}"),
     )
 
 
@@ -154,7 +156,7 @@ def explain_not_listening(node: Node, sentence: str) -> Finding:
         add_cause(sentence, f"its configuration has only {lines}"),
         "let Apache listen on port 80 of the virtual IP",
         "`Listen 80` covers every address; Apache reads it at `crm resource restart WebSite`",
-        f"{SHOW_LISTEN}; ss -ltn, on {node.name}",
+        add_place(f"{SHOW_LISTEN}; ss -ltn", f"on {node.name}"),
     )
 
 
@@ -163,18 +165,20 @@ def explain_wrong_page(node: Node, sentence: str, working: Iterable[Node] = ()) 
 
     `sentence` is the symptom, and `working` are nodes whose Apache delivers the right page.
     """
-    page, on_node = node.run("cat %s", PAGE), f", on {node.name}"
+    page, on_node = node.run("cat %s", PAGE), f"on {node.name}"
     names = set(re.findall(rf"{node.lab.settings.node_name}\d+", page.stdout))
     if names != {node.name}:
         return Finding(
             sentence if page.ok else add_cause(sentence, f"{PAGE} is missing on {node.name}"),
             f"write {PAGE} on {node.name}, with that node's own name and no other",
             "it must say `My Test Site - ` and the name that `uname -n` prints there",
-            f"cat {PAGE}{on_node}",
+            add_place(f"cat {PAGE}", on_node),
         )
     if not node.run("setpriv --reuid www-data --regid www-data --clear-groups cat %s", PAGE).ok:
         sentence = add_cause(sentence, f"Apache's user, www-data, cannot read {PAGE}")
-        return Finding(sentence, "correct the permissions", command=f"namei -l {PAGE}{on_node}")
+        return Finding(
+            sentence, "correct the permissions", command=add_place(f"namei -l {PAGE}", on_node)
+        )
     # A directive that a working node has, too, cannot be the cause.
     harmless = []
     for other in working:
@@ -185,5 +189,5 @@ def explain_wrong_page(node: Node, sentence: str, working: Iterable[Node] = ()) 
         sentence = add_cause(sentence, f"Apache's configuration has {listed(lines)}")
         hint = f"correct or remove that setting, so that every client gets {PAGE}"
     return Finding(
-        sentence, hint, command=f"apache2ctl -S; tail /var/log/apache2/error.log{on_node}"
+        sentence, hint, command=add_place("apache2ctl -S; tail /var/log/apache2/error.log", on_node)
     )

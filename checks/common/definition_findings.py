@@ -6,23 +6,19 @@ from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.cluster.redaction import redact_parameters
 from halab.grading.expect import Finding, listed
+from halab.grading.finding import add_place
 from halab.lab.node import Node
 
 from ..trouble import is_diagnosis_running
 
 
-def blame_settings(sentence: str, advice: str) -> Finding:
-    """Return a finding whose sentence names the settings that the scheduler blames.
-
-    `advice` comes from `halab.cluster.causes`. If it names no setting, it becomes the hint.
-    """
-    hint, _, more = advice.partition("\n")
-    settings = hint.removesuffix(causes.IS_THE_CAUSE).removeprefix(causes.ARE_THE_CAUSE)
-    if settings != hint:  # one of the two phrases was there, so the advice names settings
-        sentence = f"{sentence.rstrip('.')}, because of {listed(settings.split('; '))}."
-        which = "the wrong one of these" if "; " in settings else "that setting"
-        hint = f"correct or remove {which}"
-    return Finding(sentence, hint, more)
+def blame_settings(sentence: str, advice: causes.Advice) -> Finding:
+    """Return a finding with this advice, whose sentence names the settings that it blames."""
+    if advice.settings:
+        sentence = f"{sentence.rstrip('.')}, because of {listed(advice.settings)}."
+    return Finding(
+        sentence, advice.hint, advice.more, cause="" if advice.is_cause_known else "unknown"
+    )
 
 
 def explain_missing(
@@ -59,13 +55,14 @@ def explain_refusal(
             "read the failed action and the agent's lines in the journal; remove the cause "
             "before you clean up",
             command="crm_mon -1 --inactive",
+            cause="unknown",
         )
     if "not a known resource" in reason:
         path = "/usr/lib/ocf/resource.d/" + "/".join(definition.agent.split(":")[1:])
         return Finding(
             f"{node.name} lacks the agent {definition.agent}, so it cannot run {resource}.",
             f"restore {path} there: reinstall the package that `dpkg -S` names for this file",
-            command=f"ls -l {path}, on {node.name}",
+            command=add_place(f"ls -l {path}", f"on {node.name}"),
         )
     nic = definition.params.get("nic")
     if nic and not node.run("ip link show dev %s", nic).ok:
@@ -91,5 +88,6 @@ def explain_unmanaged(node: Node, resource: str) -> Finding:
 
     sentence = f"The cluster does not manage {resource}, and would neither restart nor move it."
     cib = pacemaker.cib(node)
-    advice = "" if is_diagnosis_running(node.lab) or can_stop(cib) else causes.advice(cib, can_stop)
-    return blame_settings(sentence, advice)
+    if is_diagnosis_running(node.lab) or can_stop(cib):
+        return Finding(sentence)
+    return blame_settings(sentence, causes.advice(cib, can_stop))

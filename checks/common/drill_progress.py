@@ -3,7 +3,6 @@
 No verdict rests on any of this, and none of it runs when nobody listens.
 """
 
-import re
 import time
 from bisect import insort
 from collections.abc import Iterator
@@ -22,14 +21,16 @@ from halab.lab.observations import Observer
 
 #: Seconds between two requests, and between two observations, of a probe that only draws.
 POLL = 0.25
-#: Matches a step that reports a result, such as "the node is fenced after 9 s". All other steps
-#: say what the drill is doing, and become marks on the timeline.
-RESULT = re.compile(r" after \d+ s$")
+
+
+def report_result(text: str, seconds: float) -> None:
+    """Say what has happened after how many seconds. Unlike a step, it is no mark on a timeline."""
+    progress_events.publish(progress_events.Step("result", f"{text} after {seconds:.0f} s"))
 
 
 def report_elapsed(since: float, text: str) -> None:
     """Say what has happened, and how long after a moment of the monotonic clock."""
-    progress_events.report_step(f"{text} after {time.monotonic() - since:.0f} s")
+    report_result(text, time.monotonic() - since)
 
 
 def offer_timeline(history: History) -> None:
@@ -54,7 +55,7 @@ def offer_timelines() -> Iterator[None]:
     recorded: list[tuple[float, History]] = []
 
     def note(step: progress_events.Step) -> None:
-        if step.kind == "step" and not RESULT.search(step.text):
+        if step.kind == "step":
             steps.append((time.monotonic(), step.text))
 
     probe.collectors.append(recorded)

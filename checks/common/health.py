@@ -26,7 +26,7 @@ def require_healthy(*members: Node) -> None:
         if status.ready != names:
             return f"ready: {', '.join(status.ready) or 'no node'}"
         if status.failures:
-            return f"failed: {'; '.join(status.failures)}"
+            return f"failed: {'; '.join(pacemaker.merge_failures(status.failures))}"
         return f"unmanaged: {', '.join(status.unmanaged)}" if status.unmanaged else ""
 
     def explain(_: str) -> Finding | None:
@@ -56,7 +56,7 @@ def require_healthy(*members: Node) -> None:
         with suppress(StudentError):
             status = pacemaker.status(members[0])
             at_work = status.ready == names and not status.unmanaged and not status.inactive
-            worse_failed = any("_monitor_" not in failure for failure in status.failures)
+            worse_failed = any(failure.task != "monitor" for failure in status.failures)
             if at_work and not worse_failed and fencing.is_enabled(members[0]):
                 require_invariants(restrict_to(*members))
         raise
@@ -117,7 +117,7 @@ def require_invariant(test: Callable[[Lab], None], lab: Lab) -> None:
         test(lab)
     except Mismatch as mismatch:
         if not mismatch.unobserved and not mismatch.hint:
-            mismatch.hint = "{hint}\n{more}".format_map(advice)
+            mismatch.explain(lambda: Finding("", advice["hint"], advice["more"], cause="unknown"))
         raise
 
 

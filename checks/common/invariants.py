@@ -20,6 +20,7 @@ from halab.grading.expect import (
     require_on_every_node,
     require_soon,
 )
+from halab.grading.finding import add_place
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -79,7 +80,7 @@ def test_one_holder_each(lab: Lab) -> None:
             lambda duplicates: not duplicates,
             within="resource",
             expected="each address on one machine only",
-            command="ip -4 addr, on every node",
+            command=add_place("ip -4 addr", "on every node"),
             says=lambda duplicates: symptoms.explain_several_holders(
                 lab, min(duplicates), duplicates[min(duplicates)]
             ),
@@ -125,7 +126,7 @@ def test_runs_with_the_address(lab: Lab) -> None:
         is_right,
         within="resource",
         expected=("Apache on one node, the one that holds the address, and HTTP on no other node"),
-        command="pgrep -a apache2; ip -4 addr; ss -tln, on every node",
+        command=add_place("pgrep -a apache2; ip -4 addr; ss -tln", "on every node"),
         says=lambda view: symptoms.explain_misplaced_apache(lab, *view.values()),
     )
 
@@ -143,13 +144,12 @@ def test_runs_with_the_address(lab: Lab) -> None:
 def test_agreement(lab: Lab) -> None:
     """All nodes agree on members, quorum and the configuration"""
 
-    def describe_view(node: Node) -> str:
-        members = " ".join(map(str, corosync.joined(node))) or "none"
-        quorum = "quorum" if corosync.quorate(node) else "no quorum"
-        return f"members {members}, {quorum}, configuration {pacemaker.read_digest(node)}"
+    def read_view(node: Node) -> symptoms.View:
+        members = tuple(corosync.joined(node))
+        return symptoms.View(members, corosync.quorate(node), pacemaker.read_digest(node))
 
     require_soon(
-        lambda: lab.each(lambda node: attempt(node, describe_view)),
+        lambda: lab.each(lambda node: attempt(node, read_view)),
         all_equal,
         within="membership",
         expected="the same members, quorum and configuration on every node",
@@ -193,13 +193,19 @@ def test_all_ready(lab: Lab) -> None:
 )
 def test_no_failures(lab: Lab) -> None:
     """No failed operation is recorded"""
+    last_failures: dict[str, tuple[pacemaker.Failure, ...]] = {}
+
+    def describe_failures(node: Node) -> tuple[str, ...]:
+        last_failures[node.name] = pacemaker.status(node).failures
+        return pacemaker.merge_failures(last_failures[node.name])
+
     require_on_every_node(
         lab,
-        lambda node: pacemaker.status(node).failures,
+        describe_failures,
         (),
         expected="no failed operation",
         command="crm_mon -1rf",
-        says=symptoms.explain_failure,
+        says=lambda node, _: symptoms.explain_failure(node, last_failures[node.name]),
     )
 
 

@@ -1,9 +1,10 @@
 """Carry advice from the function that finds a mistake to the verdict that reports it."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from halab.grading.expect import Finding
 from halab.grading.finding import add_cause
+from halab.grading.verdict_parts import CauseKind
 from halab.lab.node import Node
 
 
@@ -36,10 +37,17 @@ class Problem(str):
     finding: Finding
 
     def __new__(
-        cls, observed: str, hint: str = "", more: str = "", command: str = "", *, sentence: str = ""
+        cls,
+        observed: str,
+        hint: str = "",
+        more: str = "",
+        command: str = "",
+        *,
+        sentence: str = "",
+        cause: CauseKind = "",
     ) -> Problem:
         problem = super().__new__(cls, observed)
-        problem.finding = Finding(sentence, hint, more, command)
+        problem.finding = Finding(sentence, hint, more, command, cause=cause)
         return problem
 
 
@@ -52,7 +60,7 @@ def explain_problem(opening: str, observed: str) -> Finding:
     """Return a problem's finding. If that has no sentence, it gets `OPENING, OBSERVED.`"""
     finding = get_advice(observed)
     sentence = finding.sentence or f"{opening}, {observed.rstrip('.')}."
-    return Finding(sentence, finding.hint, finding.more, finding.command)
+    return replace(finding, sentence=sentence)
 
 
 def explain_on_node(node: Node, observed: object) -> Finding | None:

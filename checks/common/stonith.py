@@ -80,6 +80,10 @@ def _ask_fencer(node: Shell, *options: str) -> tuple[str, ...]:
         ) from None
 
 
+class AgentError(str):
+    """The answer of a fence agent that has failed at once: its exit status and its first line."""
+
+
 def read_power_state(node: Shell, device: Device, target: str) -> str:
     """Run the device's agent on this node, and return the power state of the target.
 
@@ -104,7 +108,7 @@ def read_power_state(node: Shell, device: Device, target: str) -> str:
     output = (answer.stdout + answer.stderr).strip()
     if output:
         failure += f" ({output.splitlines()[0]})"
-    return failure
+    return AgentError(failure)
 
 
 def read_attempts(node: Shell, target: str, since: float) -> list[str]:

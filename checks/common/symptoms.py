@@ -1,16 +1,17 @@
 """Findings about the state of the cluster's nodes and resources, for all chapters' checks."""
 
-import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element, Status
 from halab.core.errors import HalabError, StudentError
+from halab.drills.units import DownUnit
 from halab.grading.expect import Finding, describe, listed
-from halab.grading.finding import add_cause
+from halab.grading.finding import add_cause, add_place
+from halab.grading.verdict_parts import CauseKind
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -18,6 +19,7 @@ from ..trouble import is_diagnosis_running
 from . import agents, apache_findings
 from .apache_trial import BEFORE_ERROR
 from .definition_findings import blame_settings
+from .problem import Problem, get_advice
 
 SHOW_STATUS = "crm_mon -1rf"
 #: The roles of a resource that runs. Pacemaker 2.1 may still use the last two.
@@ -84,7 +86,8 @@ def explain_down(node: Node) -> Finding | None:
                 f"On {node.name}, {unit} does not run: its service is {state}.",
                 hint,
                 "`systemctl start corosync pacemaker`; if it ends again, its journal says why",
-                f"systemctl status {unit}, on {node.name}",
+                add_place(f"systemctl status {unit}", f"on {node.name}"),
+                cause="unknown",
             )
     return None
 
@@ -94,22 +97,34 @@ def explain_first_down(lab: Lab) -> Finding | None:
     return next(filter(None, map(explain_down, lab)), None)
 
 
-def explain_boot_obstacle(sentence: str, reason: str) -> Finding | None:
-    """Return advice if a drill's `reason` says that a unit is masked, disabled or waiting."""
-    if state := re.search(r"(\w+)\.service is (masked|disabled)", reason):
-        verb = "unmask" if state[2] == "masked" else "enable"
-        hint = f"run `systemctl {verb} {state[1]}` on that node, so that it can start at boot"
-        return Finding(sentence, hint, command=f"systemctl is-enabled {state[1]}")
-    if waits := re.search(r"(\w+)\.service waits", reason):
+def describe_down_unit(unit: DownUnit, opening: str = "") -> Problem:
+    """Say why a daemon did not start at boot, with advice if it is masked, disabled or waiting."""
+    text = opening + unit.reason
+    if unit.state in ("masked", "disabled"):
+        verb = "unmask" if unit.state == "masked" else "enable"
+        hint = f"run `systemctl {verb} {unit.name}` on that node, so that it can start at boot"
+        return Problem(text, hint, command=f"systemctl is-enabled {unit.name}")
+    if unit.state == "waiting":
         hint = "remove that wait from the unit or its drop-in on that node"
-        return Finding(sentence, hint, command=f"systemctl cat {waits[1]}")
-    return None
+        return Problem(text, hint, command=f"systemctl cat {unit.name}")
+    return Problem(text)
+
+
+def explain_boot_obstacle(sentence: str, reason: str) -> Finding | None:
+    """Return the advice that a drill's `reason` has from `describe_down_unit`, if it has any."""
+    advice = get_advice(reason)
+    return replace(advice, sentence=sentence) if advice.hint else None
 
 
 def _explain_separated(node: Node, sentence: str) -> Finding:
     """Return advice for a node that runs its services, but has not joined all others."""
     hint = f"read `journalctl -u corosync -u pacemaker` on {node.name}"
-    return Finding(sentence, hint, command=f"corosync-quorumtool -s; crm_mon -1, on {node.name}")
+    return Finding(
+        sentence,
+        hint,
+        command=add_place("corosync-quorumtool -s; crm_mon -1", f"on {node.name}"),
+        cause="unknown",
+    )
 
 
 def explain_not_ready(node: Node, status: Status, names: Sequence[str]) -> Finding | None:
@@ -135,13 +150,32 @@ def explain_not_ready(node: Node, status: Status, names: Sequence[str]) -> Findi
     return Finding(sentence, "remove the node that does not belong from the cluster")
 
 
-def explain_disagreement(lab: Lab, views: Mapping[str, str | StudentError]) -> Finding:
-    """Name the node whose view, "MEMBERS, QUORUM, CONFIGURATION", is the rarest."""
+@dataclass(frozen=True)
+class View:
+    """The cluster as one node sees it: the members' ids, the quorum, and a digest of the CIB."""
+
+    members: tuple[int, ...]
+    has_quorum: bool
+    digest: str
+
+    @property
+    def membership(self) -> str:
+        """The members and the quorum, in words."""
+        members = " ".join(map(str, self.members)) or "none"
+        return f"members {members}, {'quorum' if self.has_quorum else 'no quorum'}"
+
+    def __str__(self) -> str:
+        return f"{self.membership}, configuration {self.digest}"
+
+
+def explain_disagreement(lab: Lab, views: Mapping[str, View | StudentError]) -> Finding:
+    """Name the node whose view is the rarest."""
+    memberships = {}
     for name, view in views.items():
         if isinstance(view, StudentError):
             sentence = f"The cluster does not answer on {name}: {describe(view)}."
             return explain_down(lab.node(name)) or _explain_separated(lab.node(name), sentence)
-    memberships = {name: str(view).rpartition(", ")[0] for name, view in views.items()}
+        memberships[name] = view.membership
     is_split = len(set(memberships.values())) > 1
     compared = memberships if is_split else {name: str(view) for name, view in views.items()}
     odd, other = find_odd_node(compared)
@@ -154,15 +188,15 @@ def explain_disagreement(lab: Lab, views: Mapping[str, str | StudentError]) -> F
     )
 
 
-def explain_failure(node: Node, failures: Sequence[str]) -> Finding:
-    """Explain the first of `Status.failures`, which read "OPERATION on NODE: RESULT"."""
-    key, _, rest = failures[0].partition(" on ")
-    place, _, result = rest.partition(": ")
-    if result.startswith("fail count"):  # `cleanup` passes over a count without a failure
+def explain_failure(node: Node, failures: Sequence[pacemaker.Failure]) -> Finding:
+    """Explain the first of `Status.failures`."""
+    first = failures[0]
+    key, place, result = first.key, first.node, first.result
+    resource, task = first.resource, first.task
+    if not task:  # `cleanup` passes over a fail count without a failure
         sentence = f"{key} still has the {result} on {place}, although no failure is listed."
         return Finding(sentence, f"clear it with `crm resource refresh {key}`", command=SHOW_STATUS)
-    without_interval, _, _ = key.rpartition("_")  # the key is RESOURCE_TASK_INTERVAL
-    resource, _, task = without_interval.rpartition("_")
+    cause: CauseKind = ""
     hint = "remove the cause first, then run `crm resource cleanup` so that the cluster tries again"
     with suppress(HalabError):
         if is_diagnosis_running(node.lab):
@@ -174,19 +208,24 @@ def explain_failure(node: Node, failures: Sequence[str]) -> Finding:
                     continue
                 reason = failure.get("exitreason", "")
                 if len(reason.split()) < 3:  # too short to explain, such as "[findif] failed"
-                    hint = f"the journal of {place} says why; {hint}"
+                    hint, cause = f"the journal of {place} says why; {hint}", "unknown"
                 result = reason or result
                 timed_out = failure.get("status", "").lower() == "timed out"
             if timed_out:
+                cause = ""
                 hint = (
                     f"it ran out of time: compare its `timeout` in `crm configure show {resource}` "
                     "with what it needs on a busy node, and only then run `crm resource cleanup`"
                 )
             elif task != "stop" and _is_well(node, resource, place):
+                cause = ""
                 hint = "it runs there again; once the cause is gone, run `crm resource cleanup`"
     task, result = task.replace("asyncmon", "monitor"), result.rstrip(" .")
     return Finding(
-        f'The {task} of {resource} failed on {place}: "{result}".', hint, command=SHOW_STATUS
+        f'The {task} of {resource} failed on {place}: "{result}".',
+        hint,
+        command=SHOW_STATUS,
+        cause=cause,
     )
 
 
@@ -206,27 +245,30 @@ def explain_not_running(node: Node, resource: str) -> Finding | None:
         f"`{SHOW_STATUS}` and `journalctl --unit pacemaker` show what the cluster has tried"
     )
     if is_diagnosis_running(node.lab):
-        return Finding(sentence, where_to_look, command=SHOW_STATUS)
+        return Finding(sentence, where_to_look, command=SHOW_STATUS, cause="unknown")
     if not status.quorum:
         return explain_first_down(node.lab) or Finding(
             f"{node.name} has no quorum, so it does not start {resource}.",
             f"compare the expected votes with the nodes that it sees: {listed(status.online)}",
-            command=f"corosync-quorumtool -s, on {node.name}",
+            command=add_place("corosync-quorumtool -s", f"on {node.name}"),
         )
     if resource == "WebSite":
         starter = node.lab.node(place) if place else node
         if finding := explain_trial_start(starter):
             return finding
-    if failures := [failure for failure in status.failures if failure.startswith(resource)]:
+    failures = [failure for failure in status.failures if failure.resource.startswith(resource)]
+    if failures:
         return explain_failure(node, failures)
 
     def would_start(cib: Element) -> bool:
         return bool(scheduler.simulate(node, cib).after(status.places).get(resource))
 
     cib = pacemaker.cib(node)
-    advice = "" if would_start(cib) else causes.advice(cib, would_start)
+    advice = causes.Advice() if would_start(cib) else causes.advice(cib, would_start)
+    if not advice.hint:
+        advice = causes.Advice(where_to_look, is_cause_known=False)
     return replace(
-        blame_settings(sentence, advice or where_to_look),
+        blame_settings(sentence, advice),
         command=f"{SHOW_STATUS}; crm configure show",
     )
 
@@ -287,7 +329,7 @@ def explain_several_holders(lab: Lab, address: str, machines: Sequence[str]) -> 
         others = listed(name for name in machines if name != owners[0].split()[0])
         hint = f"it belongs on {owners[0]}, so remove it from {others}"
     more = f"`ip addr del {address}/PREFIX dev DEVICE`, with the values that `ip -4 addr` shows"
-    return Finding(sentence, hint, more, f"ip -4 addr, on {listed(machines)}")
+    return Finding(sentence, hint, more, add_place("ip -4 addr", f"on {listed(machines)}"))
 
 
 def explain_misplaced_apache(
@@ -309,7 +351,7 @@ def explain_misplaced_apache(
         return Finding(
             f"A program on {others[0]} answers at port 80, but only {holder.name} may serve.",
             f"find that program on {others[0]}, and stop it",
-            command=f"ss -ltnp, on {others[0]}",
+            command=add_place("ss -ltnp", f"on {others[0]}"),
         )
     where = listed(apache) if apache else "no node"
     sentence = f"Apache runs on {where}, but must run only on {holder.name}, which has the address."

@@ -24,20 +24,10 @@ CONSTRAINT_ATTRIBUTES = ("influence", "kind", "node-attribute", "require-all", "
 NEVER_BLAMED = ("stonith-enabled", "fencing-enabled")
 #: The prefixes of the node attributes that count failures.
 FAILURE_PREFIXES = ("fail-count-", "last-failure-")
-EARLIER_FAILURES = (
-    "earlier failures still count: `crm_mon -1rf` lists them, and the journal says why they "
-    "happened\nremove their cause first, and only then run `crm resource refresh`"
-)
-#: In the first line of `advice`, these words follow one setting, or precede several.
-IS_THE_CAUSE = " is the cause, so correct or remove it"
-ARE_THE_CAUSE = "these settings together are the cause: "
-#: The prefixes of the causes that protect a service, and usually only react to another mistake.
-SAFEGUARDS = (
-    "the constraint ",
-    "`migration-threshold=",
-    "`node-health-strategy=",
-    "`resource-stickiness=",
-)
+#: The `option` of a cause that is a whole constraint.
+CONSTRAINT = "(constraint)"
+#: The settings that protect a service, and usually only react to another mistake.
+SAFEGUARDS = (CONSTRAINT, "migration-threshold", "node-health-strategy", "resource-stickiness")
 
 
 @dataclass(frozen=True)
@@ -45,13 +35,38 @@ class Cause:
     """A setting of a CIB, and the command that removes it.
 
     `name` describes the setting for a student. `number` is the index of its element in document
-    order. If the setting is only one attribute of that element, `attribute` names it.
+    order. If the setting is only one attribute of that element, `attribute` names it. `option` is
+    the name of an nvpair, or `CONSTRAINT` for a whole constraint.
     """
 
     name: str
     undo: str
     number: int
     attribute: str = ""
+    option: str = ""
+
+
+@dataclass(frozen=True)
+class Advice:
+    """What to do about a symptom: a `hint`, and the commands for it in `more`.
+
+    `settings` names the settings that cause the symptom, if we can blame any, and `options` has the
+    `Cause.option` of each. `is_cause_known` is false if the hint only says where to look.
+    """
+
+    hint: str = ""
+    more: str = ""
+    settings: tuple[str, ...] = ()
+    options: tuple[str, ...] = ()
+    is_cause_known: bool = True
+
+
+EARLIER_FAILURES = Advice(
+    "earlier failures still count: `crm_mon -1rf` lists them, and the journal says why they "
+    "happened",
+    "remove their cause first, and only then run `crm resource refresh`",
+    is_cause_known=False,
+)
 
 
 def find_causes(cib: Element, right: Callable[[Element], bool]) -> list[Cause]:
@@ -73,10 +88,10 @@ def find_causes(cib: Element, right: Callable[[Element], bool]) -> list[Cause]:
     return [setting for setting, is_cured in zip(settings, outcomes, strict=True) if is_cured]
 
 
-def advice(cib: Element, right: Callable[[Element], bool]) -> str:
-    """Name the settings to blame in one line, and the commands that remove them in a second.
+def advice(cib: Element, right: Callable[[Element], bool]) -> Advice:
+    """Return the settings to blame, and the commands that remove them.
 
-    The text is empty if there are no causes. Removing a fail count or a safeguard would often end
+    The advice is empty if there are no causes. Removing a fail count or a safeguard would often end
     the symptom, too, but leave its cause. So a fail count is never named, and a safeguard only if
     nothing else is to blame.
     """
@@ -85,17 +100,19 @@ def advice(cib: Element, right: Callable[[Element], bool]) -> str:
         if cleaned_cib is not cib and right(cleaned_cib):
             return EARLIER_FAILURES
     culprits = find_causes(cleaned_cib, right)
-    culprits = [cause for cause in culprits if not cause.name.startswith(SAFEGUARDS)] or culprits
+    culprits = [cause for cause in culprits if cause.option not in SAFEGUARDS] or culprits
     if not culprits:
         return _advise_on_missing_device(cleaned_cib, right)
-    if len(culprits) == 1:
-        name, undo = culprits[0].name, f"`{culprits[0].undo}`"
-        if name.startswith("`#health"):  # Pacemaker Explained, tracking node health
-            return f"{name} reports a problem there: find it, and repair it\nonly then run {undo}"
-        return f"{name}{IS_THE_CAUSE}\n{undo}"
-    names = "; ".join(cause.name for cause in culprits)
+    names = tuple(cause.name for cause in culprits)
+    options = tuple(cause.option for cause in culprits)
     commands = " or ".join(f"`{cause.undo}`" for cause in culprits)
-    return f"{ARE_THE_CAUSE}{names}\nremove only the wrong one: {commands}"
+    if len(culprits) > 1:
+        more = f"remove only the wrong one: {commands}"
+        return Advice("correct or remove the wrong one of these", more, names, options)
+    if culprits[0].option.startswith("#health"):  # Pacemaker Explained, tracking node health
+        hint = f"{names[0]} reports a problem there: find it, and repair it"
+        return Advice(hint, f"only then run {commands}")
+    return Advice("correct or remove that setting", commands, names, options)
 
 
 def _copy_without_fail_counts(cib: Element) -> Element:
@@ -108,21 +125,21 @@ def _copy_without_fail_counts(cib: Element) -> Element:
     return changed if counts else cib
 
 
-def _advise_on_missing_device(cib: Element, right: Callable[[Element], bool]) -> str:
-    """Return advice if nothing starts because fencing is on without a device; else ""."""
+def _advise_on_missing_device(cib: Element, right: Callable[[Element], bool]) -> Advice:
+    """Return advice if nothing starts because fencing is on without a device; else empty advice."""
     if cib.find("./configuration/resources//*[@class='stonith']") is not None:
-        return ""
+        return Advice()
     changed = copy.deepcopy(cib)
     scheduler.set_option(changed, "stonith-enabled", "false")
     with suppress(StudentError):
         if right(changed):
             has_newer_name = cib.find(".//crm_config//nvpair[@name='fencing-enabled']") is not None
             option = "fencing-enabled" if has_newer_name else "stonith-enabled"
-            return (
-                "fencing is on without a fence device, so pacemaker starts nothing\n"
-                f"`crm configure property {option}=false`, until there is a device"
+            return Advice(
+                "fencing is on without a fence device, so pacemaker starts nothing",
+                f"`crm configure property {option}=false`, until there is a device",
             )
-    return ""
+    return Advice()
 
 
 def _list_settings(cib: Element) -> list[Cause]:
@@ -132,7 +149,7 @@ def _list_settings(cib: Element) -> list[Cause]:
         if element.tag == "nvpair":
             name_and_undo = _describe_nvpair(element)
             if name_and_undo and element.get("name") not in NEVER_BLAMED:
-                settings.append(Cause(*name_and_undo, number))
+                settings.append(Cause(*name_and_undo, number, option=element.get("name", "")))
         elif element.tag == "op":
             settings += _list_operation_settings(element, number)
         elif _get_parent(element).tag == "constraints":
@@ -152,7 +169,9 @@ def _list_operation_settings(operation: Element, number: int) -> Iterator[Cause]
 def _list_constraint_settings(constraint: Element, number: int) -> Iterator[Cause]:
     """Yield a constraint as a possible cause, and then each of its relevant attributes."""
     name = constraint.get("id", "")
-    yield Cause(f"the constraint `{name}`", f"crm configure delete {name}", number)
+    yield Cause(
+        f"the constraint `{name}`", f"crm configure delete {name}", number, option=CONSTRAINT
+    )
     for attribute in CONSTRAINT_ATTRIBUTES:
         if attribute in constraint.attrib:
             text = f"`{attribute}={constraint.get(attribute)}` of the constraint `{name}`"

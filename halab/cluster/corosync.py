@@ -7,13 +7,15 @@ map has: the votes that quorum needs, and the rules of votequorum in force.
 
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass, replace
 from difflib import get_close_matches
 
 from halab.cluster import trial_start
 from halab.cluster.errors import Unobserved
 from halab.core.command import Result, quote
-from halab.core.errors import StudentError, add_closest_match
+from halab.core.errors import StudentError, UnknownName
 from halab.core.fact_cache import FACT_CACHE
+from halab.core.plain_values import in_words
 from halab.core.shell import Shell
 from halab.core.timeouts import seconds
 
@@ -295,18 +297,18 @@ def find_unknown_sections(text: str) -> list[str]:
     return sorted(sections)
 
 
-def find_unknown_options(cmap: dict[str, str]) -> list[str]:
+def find_unknown_options(cmap: dict[str, str]) -> list[UnknownName]:
     """Return the map's keys that come from the file, but that corosync does not know, sorted.
 
-    If corosync has an option with a similar name, the key is followed by that name. Sections that
-    belong to plugins are passed over.
+    Each has the name of a similar option, if corosync has one. Sections that belong to plugins are
+    passed over.
     """
     unknown_keys = []
     for key in cmap:
         section, option = _split_key(key)
         known_options = OPTIONS[section].split() if section else []
         if section and option not in known_options:
-            unknown_keys.append(key.removesuffix(option) + add_closest_match(option, known_options))
+            unknown_keys.append(replace(UnknownName.among(option, known_options), name=key))
     return sorted(unknown_keys)
 
 
@@ -342,13 +344,13 @@ EFFECTIVE = {"runtime.config.totem.token", "runtime.config.totem.consensus", SOC
 FIRST_EPHEMERAL_PORT = 32768
 
 
-def explain_failed_start(node: Shell) -> str:
-    """Start a trial copy of corosync, and return its error, or "but it would start"."""
+def explain_failed_start(node: Shell) -> str | None:
+    """Start a trial copy of corosync, and return its error; None if it starts."""
     try:
         trial_start.run(node, "corosync.service", "corosync-cmapctl totem.version")
     except StudentError as error:
         return str(error.seen)
-    return "but it would start"
+    return None
 
 
 def find_config_path(node: Shell) -> str:
@@ -367,8 +369,19 @@ def find_key_path(node: Shell) -> str:
     return options.get("totem.keyfile", "/etc/corosync/authkey")
 
 
-def find_pending_changes(node: Shell) -> dict[str, str]:
-    """Return each option that a restart would change -> `X at the next start, Y now`.
+@dataclass(frozen=True)
+class PendingChange:
+    """An option's value at corosync's next start, and its value now. None means unset."""
+
+    later: str | None
+    now: str | None
+
+    def __str__(self) -> str:
+        return f"{in_words(self.later)} at the next start, {in_words(self.now)} now"
+
+
+def find_pending_changes(node: Shell) -> dict[str, PendingChange]:
+    """Return each option that a restart would change -> its two values.
 
     Raises StudentError when corosync does not answer, or would not start again.
     """
@@ -412,8 +425,8 @@ def parse_sockets(answer: str) -> list[tuple[str, str]]:
     return sockets
 
 
-def compare_settings(started: dict[str, str], running: dict[str, str]) -> dict[str, str]:
-    """Compare two results of `parse_settings`: option -> `X at the next start, Y now`.
+def compare_settings(started: dict[str, str], running: dict[str, str]) -> dict[str, PendingChange]:
+    """Compare two results of `parse_settings`, and return option -> its two values.
 
     `started` is from a trial copy of corosync that has just read the file, and `running` from the
     real one. Values that only follow from options are reported only if no option differs.
@@ -421,11 +434,11 @@ def compare_settings(started: dict[str, str], running: dict[str, str]) -> dict[s
     differences = {}
     for key in sorted({*started, *running}):
         if started.get(key) != running.get(key):
-            after, now = started.get(key, "nothing"), running.get(key, "nothing")
+            after, now = started.get(key), running.get(key)
             if key == "totem.key":
                 after, now = "another secret", "a secret"
-            differences[key] = f"{after} at the next start, {now} now"
-    options = {key: text for key, text in differences.items() if key not in EFFECTIVE}
+            differences[key] = PendingChange(after, now)
+    options = {key: change for key, change in differences.items() if key not in EFFECTIVE}
     return options or differences
 
 

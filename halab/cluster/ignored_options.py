@@ -56,13 +56,15 @@ SECTIONS = {
 class IgnoredOption:
     """The name that is `written` in a `place` of the CIB, and the one that was probably `meant`.
 
-    `right_place` is empty unless the option belongs somewhere else.
+    `right_place` is empty unless the option belongs somewhere else. `resource` is the id of the
+    resource that has the option, if one does.
     """
 
     written: str
     place: str
     meant: str
     right_place: str = ""
+    resource: str = ""
 
     @property
     def sentence(self) -> str:
@@ -93,7 +95,7 @@ def find_ignored(cib: Element) -> list[IgnoredOption]:
         place, valid_names = _find_place(pair)
         if name in valid_names:
             effective.add((place, name, value))
-        elif place and (option := _guess_meant_option(name, place, valid_names)):
+        elif place and (option := _guess_meant_option(pair, place, valid_names)):
             candidates.append((option, value))
     sections = [place for place, _ in SECTIONS.values()]
     ignored = []
@@ -110,7 +112,7 @@ def _find_place(pair: Element) -> tuple[str, list[str]]:
     for section, place in SECTIONS.items():
         if section in ancestor_tags:
             return place
-    owner = next(pair.iterancestors("primitive", "template", "group", "clone"), None)
+    owner = _find_owner(pair)
     if owner is None:
         return "", []
     if "op" in ancestor_tags:
@@ -121,10 +123,17 @@ def _find_place(pair: Element) -> tuple[str, list[str]]:
     return f"the `params` of {owner.get('id')}", DEVICE if is_device else []
 
 
-def _guess_meant_option(name: str, place: str, valid_names: list[str]) -> IgnoredOption | None:
+def _find_owner(pair: Element) -> Element | None:
+    """Return the resource that an nvpair belongs to, if any."""
+    return next(pair.iterancestors("primitive", "template", "group", "clone"), None)
+
+
+def _guess_meant_option(pair: Element, place: str, valid_names: list[str]) -> IgnoredOption | None:
     """Guess which option an unknown name stands for; return None if none is similar."""
+    name, owner = pair.get("name", ""), _find_owner(pair)
     candidates = [option for options in PLACES.values() for option in options]
-    if place.startswith("the `params`"):  # an agent may have a `timeout` or a `notify` of its own
+    is_parameter = owner is not None and not list(pair.iterancestors("op", "meta_attributes"))
+    if is_parameter:  # an agent may have a `timeout` or a `notify` of its own
         candidates = [option for option in candidates if "-" in option or option in valid_names]
     # Before pacemaker 2.0, `default-resource-stickiness` was a cluster option.
     normalized = name.lower().removeprefix("default-")
@@ -135,4 +144,5 @@ def _guess_meant_option(name: str, place: str, valid_names: list[str]) -> Ignore
         return None
     meant = matches[0]
     right_place = next(where for where, options in PLACES.items() if meant in options)
-    return IgnoredOption(name, place, meant, "" if meant in valid_names else right_place)
+    resource = "" if owner is None else owner.get("id", "")
+    return IgnoredOption(name, place, meant, "" if meant in valid_names else right_place, resource)

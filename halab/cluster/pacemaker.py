@@ -9,6 +9,7 @@ outside.
 """
 
 import re
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
@@ -19,6 +20,7 @@ from halab.cluster.errors import Unobserved
 from halab.core.command import Result
 from halab.core.errors import DeadlinePassed, StudentError
 from halab.core.fact_cache import FACT_CACHE
+from halab.core.plain_values import listed
 from halab.core.shell import Shell
 
 Element = etree._Element
@@ -29,6 +31,50 @@ SAVED = "/var/lib/pacemaker/cib/cib.xml"
 SHADOW = "/var/lib/pacemaker/cib/shadow.{}"
 #: What to run when pacemaker does not answer on a node.
 SERVICE = "systemctl status pacemaker"
+
+
+class Failure(str):
+    """The text of a failed operation or of a fail count, with its fields.
+
+    `key` is pacemaker's RESOURCE_TASK_INTERVAL, and `result` is its word for the exit status. A
+    fail count has the resource's id as its key, "fail count N" as its result, and no `task`.
+
+    >>> failure = Failure("my_ip_start_0", "node01", "error")
+    >>> failure, failure.resource, failure.task
+    ('my_ip_start_0 on node01: error', 'my_ip', 'start')
+    """
+
+    key: str
+    node: str
+    result: str
+    resource: str
+    task: str
+
+    def __new__(cls, key: str, node: str, result: str, is_count: bool = False) -> Failure:
+        failure = super().__new__(cls, f"{key} on {node}: {result}")
+        failure.key, failure.node, failure.result = key, node, result
+        failure.resource, failure.task = key, ""
+        if not is_count:
+            without_interval = key.rpartition("_")[0]
+            failure.resource, _, failure.task = without_interval.rpartition("_")
+        return failure
+
+    def __reduce__(self) -> tuple[type, tuple]:  # for copy and pickle
+        return Failure, (self.key, self.node, self.result, not self.task)
+
+
+def merge_failures(failures: Iterable[Failure]) -> tuple[str, ...]:
+    """Describe failures, and name those that differ only in their node once.
+
+    >>> merge_failures([Failure("A", "n1", "error"), Failure("A", "n2", "error")])
+    ('A on n1 and n2: error',)
+    """
+    nodes_by_failure: dict[tuple[str, str], list[str]] = {}
+    for failure in dict.fromkeys(failures):
+        nodes_by_failure.setdefault((failure.key, failure.result), []).append(failure.node)
+    return tuple(
+        f"{key} on {listed(nodes)}: {result}" for (key, result), nodes in nodes_by_failure.items()
+    )
 
 
 @dataclass(frozen=True)
@@ -59,7 +105,7 @@ class Status:
     resources: dict[str, tuple[str, ...]]
     unmanaged: tuple[str, ...]
     orphans: tuple[str, ...]
-    failures: tuple[str, ...]
+    failures: tuple[Failure, ...]
     devices: tuple[str, ...] = ()
     known: tuple[str, ...] = ()
     unclean: tuple[str, ...] = ()
@@ -160,11 +206,11 @@ def parse_status(text: str) -> Status:
     root = parse_result(text)
     dc = root.find("./summary/current_dc")
     failures = [
-        f"{failure.get('op_key')} on {failure.get('node')}: {failure.get('exitstatus')}"
+        Failure(failure.get("op_key", ""), failure.get("node", ""), failure.get("exitstatus", ""))
         for failure in root.iterfind("./failures/failure")
     ]
     if not failures:
-        failures = _describe_fail_counts(root)
+        failures = _list_fail_counts(root)
     unmanaged = "@managed='false' or @maintenance='true' or @blocked='true'"
     removed = "@removed='true' or @orphaned='true'"  # pacemaker 3.0.2 deprecates the second name
     return Status(
@@ -197,14 +243,16 @@ def _list_promoted(root: Element) -> tuple[tuple[str, str], ...]:
     return tuple(sorted(instances))
 
 
-def _describe_fail_counts(root: Element) -> list[str]:
-    """Describe each fail count. One can remain after its failure has left the history."""
-    descriptions = []
+def _list_fail_counts(root: Element) -> list[Failure]:
+    """Return each fail count. One can remain after its failure has left the history."""
+    counts = []
     for node in root.iterfind("./node_history/node"):
         for resource in node.iterfind("resource_history[@fail-count]"):
-            count = resource.get("fail-count")
-            descriptions.append(f"{resource.get('id')} on {node.get('name')}: fail count {count}")
-    return descriptions
+            count = f"fail count {resource.get('fail-count')}"
+            counts.append(
+                Failure(resource.get("id", ""), node.get("name", ""), count, is_count=True)
+            )
+    return counts
 
 
 def _find_active_nodes(root: Element) -> dict[str, tuple[str, ...]]:

@@ -17,6 +17,7 @@ HalabError                    exit code
 import errno
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from difflib import get_close_matches
 from typing import NamedTuple
 
@@ -197,14 +198,35 @@ def convert_os_error(error: OSError) -> LabError:
     return LabError(f"operating-system error: {error}", fix="halab doctor")
 
 
+@dataclass(frozen=True, order=True)
+class UnknownName:
+    """A name that a program does not know, and the most similar one that it knows, if any."""
+
+    name: str
+    closest: str = ""
+
+    @classmethod
+    def among(cls, name: str, known_names: Iterable[str]) -> UnknownName:
+        """Return an unknown name together with the most similar of the known names."""
+        matches = get_close_matches(name, list(known_names), n=1, cutoff=0.75)
+        return cls(name, matches[0] if matches else "")
+
+    @property
+    def quoted(self) -> str:
+        """The name in backticks, followed by the suggestion."""
+        return str(UnknownName(f"`{self.name}`", self.closest))
+
+    def __str__(self) -> str:
+        return f"{self.name} (did you mean {self.closest}?)" if self.closest else self.name
+
+
 def add_closest_match(name: str, known_names: Iterable[str]) -> str:
     """Return an unknown name, followed by the most similar known name if there is one.
 
     >>> add_closest_match("tokn", ["token", "hold"])
     'tokn (did you mean token?)'
     """
-    matches = get_close_matches(name, list(known_names), n=1, cutoff=0.75)
-    return f"{name} (did you mean {matches[0]}?)" if matches else name
+    return str(UnknownName.among(name, known_names))
 
 
 def make_unknown_name_error(

@@ -45,7 +45,8 @@ def in_words(value: object) -> str:
         return in_words({name.replace("_", " "): item for name, item in fields.items()})
     if isinstance(value, (set, frozenset)):
         return ", ".join(sorted(map(in_words, value))) or "none"
-    if isinstance(value, (list, tuple)):
+    has_own_text = type(value).__str__ is not object.__str__  # as a named tuple may have
+    if isinstance(value, (list, tuple)) and not has_own_text:
         return ", ".join(map(in_words, value)) or "none"
     return str(value)
 

@@ -21,12 +21,12 @@ LINE_PREFIX = '{"step":'
 class Step(NamedTuple):
     """One progress event.
 
-    With the kind `now`, the text names the work in progress; with `timeline`, it is a History as
-    JSON. `of_check` is true if the event comes from a chapter's check, and so could give away the
-    cause of an incident.
+    With the kind `now`, the text names the work in progress; with `result`, it says what a drill
+    has measured; with `timeline`, it is a History as JSON. `of_check` is true if the event comes
+    from a chapter's check, and so could give away the cause of an incident.
     """
 
-    kind: Literal["step", "verdict", "now", "timeline", "end"]
+    kind: Literal["step", "result", "verdict", "now", "timeline", "end"]
     text: str = ""
     of_check: bool = False
 

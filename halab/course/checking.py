@@ -30,7 +30,6 @@ from halab.grading import checked_chapters, client
 from halab.grading.report import SIGNS, Chapter, Report
 from halab.lab.lab import get_current_lab
 
-_LOWER_RESULT = "This result is lower than your earlier one"
 _POWER_ON_ADVICE = "run `halab up`, which powers on the nodes, and check again"
 #: The chapters whose last check in this kernel found the student's own work complete.
 finished_chapters: set[str] = set()
@@ -102,7 +101,7 @@ def _check_exercise(chapter: str, exercise: Exercise) -> None:
         fix = f'try again; halab.solution("{name}") shows one solution'
         if exercise.kind in ("incident", "exam"):
             fix = _advise_reading_table()
-        if graded._note.startswith(_LOWER_RESULT):
+        if graded._is_lowered_from_outside:
             fix = "read the note above, because the cause may be the cluster and not your answer"
         raise _make_failure_error(f'the exercise "{name}"', graded, fix)
 
@@ -250,7 +249,11 @@ def _grade_and_save(path: Path, chapter: Outline, exercise: Exercise | None) -> 
         report.keep(path)
         return report, ""
     kept_result = f"your {previous.score}" if previous and not exercise else "your earlier result"
-    note = f"{_LOWER_RESULT}, because {reason}. The first page keeps {kept_result}."
+    graded._is_lowered_from_outside = True
+    note = (
+        f"This result is lower than your earlier one, because {reason}. "
+        f"The first page keeps {kept_result}."
+    )
     if assessment.blocks_cells:
         note += " To go on with this chapter, run its first cell, which offers the right cluster."
     return report, note
@@ -311,7 +314,8 @@ def _make_failure_error(subject: str, graded: Chapter, fix: str) -> FellShort:
     else:
         # We name the first one, because the later ones may only be skipped for its sake.
         first_problem = next(check for check in graded.checks if not check.is_good)
-        reason = _sanitize(first_problem.message).removeprefix("could not be checked: ")
+        obstacle = first_problem.parts.obstacle if first_problem.parts else ""
+        reason = _sanitize(obstacle or first_problem.message)
         problem = f"halab could not check {subject}: {reason}"
     return FellShort(problem + _describe_for_log(graded), fix=fix)
 

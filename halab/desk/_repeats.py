@@ -52,5 +52,6 @@ def explain_only_real_repeat(cell: str) -> Iterator[None]:
     except CommandFailed as error:
         if not is_repeat:
             _successful_answers.remove(cell)
-            error.fix = error.fix.replace(REPEAT_ADVICE, "")
+            if error.fix == REPEAT_ADVICE:
+                error.fix = ""
         raise

@@ -25,6 +25,19 @@ class NotMeasured(UsageError, KeyError):
     label = ""
 
 
+class NotSet(UsageError):
+    """A cell's first line uses a variable that has no value, as in `%%node {old.name}`."""
+
+    name = ""
+
+    @classmethod
+    def for_argument(cls, argument: str) -> NotSet:
+        """Return the error for an argument in braces, which IPython has left as it is."""
+        error = cls(f"{argument} has no value yet", fix="run the cell that sets it")
+        error.name = re.split(r"\W", argument.removeprefix("{"))[0]
+        return error
+
+
 class Outages(dict[str, float]):
     """The notebook's `outages`: the label of an experiment -> its longest outage in seconds."""
 
@@ -64,9 +77,7 @@ def restore(variables: dict[str, Any], bookmark: Bookmark) -> None:
 
 def explain_missing_variable(step: Step, error: BaseException | None) -> str:
     """If this step has failed for lack of a variable or a measurement, say which cell makes it."""
-    name = error.name if isinstance(error, NameError) else None
-    if isinstance(error, UsageError) and (unfilled := re.match(r"\{(\w+)", error.expected)):
-        name = unfilled[1]  # as in `%%node {old.name}`
+    name = error.name if isinstance(error, NameError | NotSet) else None
     for earlier in reversed(outlines.read_steps(step.chapter)[: step.number]):
         if isinstance(error, NotMeasured):
             if re.match(rf"""%%.*--watch[ =]["']?{re.escape(error.label)}["'\s]""", earlier.source):

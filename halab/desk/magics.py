@@ -51,6 +51,7 @@ from halab.desk._cell_output import show, show_all
 from halab.desk._cell_scripts import format_assignments, make_host_script, run_on, run_script
 from halab.desk._console_cells import describe_missing_end, split_commands, wrap_for_console
 from halab.desk._file_cells import PASTE_CORRECTIONS
+from halab.desk._variables import NotSet
 from halab.host import saved_clusters
 from halab.lab.lab import Lab, get_current_lab
 from halab.lab.node import Node
@@ -132,7 +133,7 @@ class LabMagics(Magics):
         args = parse_argstring(self.node, line)
         lab = self._enter_lab()
         if args.node.startswith("{"):  # IPython leaves an expression that fails as it is
-            raise UsageError(f"{args.node} has no value yet", fix="run the cell that sets it")
+            raise NotSet.for_argument(args.node)
         node = lab.node(args.node)
         if args.file:
             self._write(lab, args, (node,), cell)

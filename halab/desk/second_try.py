@@ -327,7 +327,8 @@ def _wait_until_gone(lab: Lab, resources: set[str]) -> None:
         for node, name in counts:
             first_node.run("attrd_updater --node %s --name %s --delete", node, name)
         failures = pacemaker.status(first_node).failures
-        failed = [name for name in resources if any(f"{name}_" in text for text in failures)]
+        failed_names = {failure.resource for failure in failures if failure.task}
+        failed = [name for name in resources if name in failed_names]
         for name in failed:
             first_node.run("crm_resource --cleanup --resource %s", name)
         return not counts and not failed

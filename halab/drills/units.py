@@ -1,6 +1,7 @@
 """The cluster's units of systemd on a node: why they do not run, and how to start them anyway."""
 
 from contextlib import suppress
+from typing import NamedTuple
 
 from halab.core.errors import DeadlinePassed
 lazy from halab.lab.node import Node
@@ -39,8 +40,22 @@ def start(node: Node) -> None:
     node.check_output(START, timeout=90)
 
 
+class DownUnit(NamedTuple):
+    """A daemon that does not run. `state` is systemd's word, or "waiting"; `reason` is a clause."""
+
+    name: str
+    state: str
+    reason: str
+
+
 def explain_why_down(node: Node) -> str:
     """Say why a daemon of the cluster does not run on a node; empty if all run."""
+    unit = find_down_unit(node)
+    return unit.reason if unit else ""
+
+
+def find_down_unit(node: Node) -> DownUnit | None:
+    """Return the first daemon of the cluster that does not run on a node; None if all run."""
     properties = "LoadState,ActiveState,SubState,UnitFileState,ControlPID"
     for unit in ("corosync", "pacemaker"):
         lines = node.run(f"systemctl show --property={properties} %s", unit).stdout.splitlines()
@@ -48,18 +63,20 @@ def explain_why_down(node: Node) -> str:
         if state.get("ActiveState") == "active":
             continue
         if state.get("LoadState") == "masked":
-            return f"{unit}.service is masked"
+            return DownUnit(unit, "masked", f"{unit}.service is masked")
         waits_for = node.run("ps -o args= -p %s", state.get("ControlPID")).stdout.strip()
         if waits_for:
-            return f"{unit}.service waits for `{waits_for}`"
+            return DownUnit(unit, "waiting", f"{unit}.service waits for `{waits_for}`")
         # The first warning usually names the cause. Without any, take the last line of the log.
         lines_of_log = (
             _read_journal(node, unit, "warning")[:1] or _read_journal(node, unit, "debug")[-1:]
         )
         if lines_of_log:
-            return f"{unit}.service is {state.get('ActiveState')}: {lines_of_log[0]}"
-        return f"{unit}.service is {state.get('UnitFileState')}"
-    return ""
+            activity = state.get("ActiveState", "unknown")
+            return DownUnit(unit, activity, f"{unit}.service is {activity}: {lines_of_log[0]}")
+        enablement = state.get("UnitFileState", "unknown")
+        return DownUnit(unit, enablement, f"{unit}.service is {enablement}")
+    return None
 
 
 def _read_journal(node: Node, unit: str, priority: str) -> list[str]:

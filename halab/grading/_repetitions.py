@@ -2,7 +2,7 @@
 
 import re
 
-from halab.core.plain_values import NODE_NAME, listed, merge_equal_rows
+from halab.core.plain_values import merge_equal_rows
 from halab.grading.verdict_parts import Evidence, Parts, Row
 
 #: Text in backticks or in quotation marks: a machine's output, or what the student wrote.
@@ -11,11 +11,6 @@ QUOTE = re.compile(r"`[^`\n]+`|\"[^\"\n]+\"|“[^”\n]+”")
 APACHE_START = r"(?:\(\d+\)[A-Za-z ]+: )?(AH\d{5}): "
 #: One error of Apache, up to the next one or to the end of the quote. The group is its code.
 APACHE_ERROR = re.compile(rf' ?{APACHE_START}.*?(?= {APACHE_START}| no listening|[`"”;]|$)')
-#: The same result on several nodes, such as `A on node01: failed, A on node02: failed`.
-SAME_RESULTS = re.compile(
-    rf"\b(?P<subject>\w+) on {NODE_NAME.pattern}: (?P<result>[^,;()]+)"
-    rf"(?:(?:, |; |\) \()(?P=subject) on {NODE_NAME.pattern}: (?P=result)(?![^,;)]))+"
-)
 #: A quote of this length, with blanks in it, is a message rather than a name or a value.
 MIN_MESSAGE_LENGTH = 25
 #: A log line only repeats a quote if it has fewer than so many other characters.
@@ -28,16 +23,19 @@ def condense(parts: Parts) -> Parts:
     """Return the verdict without the observations and evidence that only repeat something."""
     if not parts.observed and not parts.expected:
         return parts  # an error of the lab, or an `assert`: its message stays as it is
-    sentence, hint = _condense_text(parts.sentence), _condense_text(parts.hint)
+    sentence, hint = (
+        _drop_repeated_apache_errors(parts.sentence),
+        _drop_repeated_apache_errors(parts.hint),
+    )
     quotes = _list_quoted_messages(f"{sentence}\n{hint}")
     observed = _condense_rows(parts.observed, sentence, quotes)
-    expected = _condense_text(parts.expected)
+    expected = _drop_repeated_apache_errors(parts.expected)
     if not observed and _has_phrase(sentence, expected):
         expected = ""
     changes = {
         "sentence": sentence,
         "hint": hint,
-        "more": _condense_text(parts.more),
+        "more": _drop_repeated_apache_errors(parts.more),
         "expected": expected,
         "observed": observed,
         "evidence": _condense_evidence(parts.evidence, quotes),
@@ -54,7 +52,9 @@ def _list_quoted_messages(text: str) -> list[str]:
 def _condense_rows(rows: list[Row], sentence: str, quotes: list[str]) -> list[Row]:
     """Merge the rows of nodes that say the same, and leave out what the sentence has said."""
     new_rows = []
-    for subject, text in merge_equal_rows((row.of, _condense_text(row.text)) for row in rows):
+    for subject, text in merge_equal_rows(
+        (row.of, _drop_repeated_apache_errors(row.text)) for row in rows
+    ):
         bare_text = text.strip(" .")
         adds_nothing = bare_text in BLANK or _has_phrase(sentence, bare_text)
         if sentence and not subject and adds_nothing:
@@ -85,16 +85,6 @@ def _condense_evidence(evidence: list[Evidence], quotes: list[str]) -> list[Evid
 
 def _repeats_quote(line: str, quotes: list[str]) -> bool:
     return any(quote in line and len(line) < len(quote) + MAX_PREFIX_LENGTH for quote in quotes)
-
-
-def _condense_text(text: str) -> str:
-    return SAME_RESULTS.sub(_merge_results, _drop_repeated_apache_errors(text))
-
-
-def _merge_results(results: re.Match[str]) -> str:
-    """Turn `A on node01: failed, A on node02: failed` into `A on node01 and node02: failed`."""
-    node_names = dict.fromkeys(re.findall(rf" on ({NODE_NAME.pattern}): ", results[0]))
-    return f"{results['subject']} on {listed(node_names)}: {results['result']}"
 
 
 def _drop_repeated_apache_errors(text: str) -> str:

@@ -45,7 +45,7 @@ from halab.core.plain_values import listed as listed
 from halab.core.timeouts import eventually, stays
 from halab.grading import finding, settled
 from halab.grading.finding import Finding
-from halab.grading.verdict_parts import Evidence, Row
+from halab.grading.verdict_parts import CauseKind, Evidence, Row
 lazy from halab.lab.lab import Lab
 lazy from halab.lab.node import Node
 
@@ -62,6 +62,10 @@ class Mismatch(StudentError):
     share = 0.0
     #: The remedy, if the check has found the cause. It replaces the hint of the check's marker.
     hint = ""
+    #: Further help for that remedy, from the second failure on.
+    more = ""
+    #: What the check knows about the cause; see `Finding`.
+    cause: CauseKind = ""
     #: True if there was no wrong answer, only a missing one. The check is then skipped.
     unobserved = False
     #: The first line of the verdict; without it, `halab.grading.verdict_prose` makes one.
@@ -101,7 +105,9 @@ class Mismatch(StudentError):
         self.sentence = _join_lines(explanation.sentence) or self.sentence
         self.fix = explanation.command or self.fix
         if explanation.hint:
-            self.hint = f"{_join_lines(explanation.hint)}\n{explanation.more}".strip()
+            self.hint, self.more = _join_lines(explanation.hint).strip(), explanation.more.strip()
+        if explanation.hint or explanation.cause:
+            self.cause = explanation.cause
         return self
 
     def __str__(self) -> str:
@@ -139,8 +145,9 @@ def hinted(find: Callable[[], Finding | str | None]) -> Iterator[None]:
             cause = finding.explain_safely(find)
             if isinstance(cause, Finding):
                 mismatch.explain(lambda: cause)
-            else:
-                mismatch.hint = cause or mismatch.hint
+            elif cause:
+                hint, _, more = cause.partition("\n")
+                mismatch.explain(lambda: Finding("", hint, more))
         raise
 
 

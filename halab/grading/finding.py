@@ -2,11 +2,12 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from threading import Event
 
 from halab.core import answers
 from halab.core.errors import HalabError
+from halab.grading.verdict_parts import CauseKind
 
 #: The sentence of a verdict whose explanation has crashed. Our tests on live labs look for it.
 DEFECT = "The evidence below holds, but the check could not explain it"
@@ -19,12 +20,33 @@ class Finding:
 
     `hint` is the next step, and `more` shows from the second failure on. With a `hint`, both
     replace those of the check's marker. `command` shows this fault, if the check's own does not.
+    `cause` is "unknown" if the advice only says where to look, so that a daemon's error may take
+    its place. Its other values keep the checker from naming the same mistake again.
     """
 
     sentence: str
     hint: str = ""
     more: str = ""
     command: str = ""
+    cause: CauseKind = field(default="", kw_only=True)
+
+
+class PlacedCommand(str):
+    """The text of a command with its place. A verdict shows only `line` as code."""
+
+    line: str
+    place: str
+
+
+def add_place(line: str, place: str) -> PlacedCommand:
+    """Return a command for a verdict, with the place where the student should run it.
+
+    >>> add_place("ss -ltn", "on node01")
+    'ss -ltn, on node01'
+    """
+    command = PlacedCommand(f"{line}, {place}")
+    command.line, command.place = line, place
+    return command
 
 
 def add_cause(symptom: str, cause: str) -> str:

@@ -9,9 +9,6 @@ import unicodedata
 from halab.core.plain_values import listed
 from halab.grading.finding import Finding
 
-#: Each finding of this module has these words in its sentence.
-PHRASE = "has an invisible character"
-
 
 def find_characters(text: str) -> list[str]:
     """Return the invisible characters beyond ASCII in a text, each once."""
@@ -59,10 +56,12 @@ def explain_in_file(
         for character in characters
     )
     return Finding(
-        f"On {node}, line {number} of {path} {PHRASE}: {describe_character(characters[0])}.",
+        f"On {node}, line {number} of {path} has an invisible character: "
+        f"{describe_character(characters[0])}.",
         f"run `sed -i --follow-symlinks '{script}' {shlex.quote(path)}` on each node that has it, "
         "and then restart what reads the file",
         command=f"LC_ALL=C sed -n {number}l {shlex.quote(path)}",
+        cause="invisible character",
     )
 
 
@@ -74,8 +73,9 @@ def explain_in_quote(text: str) -> Finding | None:
     escapes = listed(f"`{ascii(character)[1:-1]}`" for character in characters)
     names = listed(map(describe_character, characters))
     return Finding(
-        f"Your text {PHRASE}: {names}, shown here as {escapes}.",
+        f"Your text has an invisible character: {names}, shown here as {escapes}.",
         "type that text again instead of pasting it",
+        cause="invisible character",
     )
 
 

@@ -134,6 +134,8 @@ class Chapter(BaseModel):
     _scored: bool = True
     #: What the student should know besides the verdicts. No part of a report.
     _note: str = ""
+    #: True if something other than the student's work has lowered this result. The note says what.
+    _is_lowered_from_outside: bool = False
 
     @computed_field  # type: ignore[prop-decorator]
     @property

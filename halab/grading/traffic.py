@@ -8,7 +8,7 @@ from typing import NamedTuple
 from halab.cluster import firewall_rules
 from halab.core.errors import HalabError
 from halab.grading import planted_faults
-from halab.grading.finding import Finding
+from halab.grading.finding import Finding, add_place
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 
@@ -74,7 +74,7 @@ def explain_filter(node: Node, flows: tuple[Flow, ...], sentence: str) -> Findin
         return Finding(
             f"{symptom}: {blockage}.",
             f"on {blockage.machine}, let that chain accept these packets before it drops them",
-            command=f"{tool}, on {blockage.machine}",
+            command=add_place(tool, f"on {blockage.machine}"),
         )
     return None
 

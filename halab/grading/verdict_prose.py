@@ -14,8 +14,6 @@ from halab.grading.verdict_parts import Evidence, Parts, Row
 #: What a row can be about: one node, or several as in `pacemaker01 and pacemaker02`.
 NODE = re.compile(r"[a-z]{3,12}\d\d|every node")
 NODES = re.compile(rf"(?:{NODE.pattern})(?:(?:, | and )(?:{NODE.pattern}))*")
-#: What follows a command, but is no part of it: ", on pacemaker01".
-PLACE = re.compile(r",(?= (?:on|in) [\w ]+$)")
 #: A command or a value in backticks.
 CODE = re.compile(r"`([^`\n]+)`")
 #: Names that a capital letter would change, besides those that `ORDINARY_WORD` knows.
@@ -65,15 +63,14 @@ class Verdict:
 def make_verdict(parts: Parts, reword: Callable[[str], str] = str) -> Verdict:
     """Put the fields into words. `reword` changes our own texts, but nothing that a node said."""
     parts = condense(parts)
-    command, *place = PLACE.split(reword(parts.command), maxsplit=1)
     # An error's fix is often a bare command, which must stay as it is.
     advice = [f"Next step: {reword(parts.fix)}"] if parts.fix else []
     advice += [_as_sentence(reword(text)) for text in (parts.hint, parts.more) if text]
     return Verdict(
         sentence=reword(parts.sentence) or _make_default_sentence(parts.expected, parts.observed),
         advice=advice,
-        command=command,
-        place="".join(place),
+        command=reword(parts.command),
+        place=f" {parts.place}" if parts.place else "",
         expected=parts.expected,
         rows=_mark_rows(parts.observed, parts.right),
         read=parts.read,
@@ -84,11 +81,12 @@ def make_verdict(parts: Parts, reword: Callable[[str], str] = str) -> Verdict:
 def as_message(parts: Parts) -> str:
     """Return the fields as lines with labels, which is the `message` of a report."""
     parts = condense(parts)
+    command = f"{parts.command}, {parts.place}" if parts.place else parts.command
     labelled = {
         "expected": parts.expected,
         "observed": "; ".join(map(str, parts.observed)),
         "right on": ", ".join(parts.right),
-        "tested with" if DISTURBS.search(parts.command) else "shown by": parts.command,
+        "tested with" if DISTURBS.search(parts.command) else "shown by": command,
         "  fix": parts.fix,
         "hint": parts.hint,
         "do": parts.more,

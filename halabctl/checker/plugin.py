@@ -34,7 +34,6 @@ failed, or the check has a defect); warning.
 An exception is never a pass, and a check that never returns is an error.
 """
 
-import re
 import signal
 from collections.abc import Iterator
 from contextlib import nullcontext
@@ -62,6 +61,7 @@ from halab.host.lab_host import Host
 from halab.lab.lab import Lab, get_current_lab
 from halabctl.checker import attempts, deadlines, markers, runner, verdict
 from halabctl.checker.failure_evidence import gather, opening
+from halabctl.checker.failure_evidence.daemon_errors import Hanging
 from halabctl.checker.failure_evidence.hidden_causes import HiddenCause
 from halabctl.checker.image_shell import ImageShell
 
@@ -415,10 +415,12 @@ def _compose_parts(
 ) -> Parts:
     """Return a check's message as fields, with advice and evidence if it has failed."""
     parts = verdict.make_parts(error, outcome.verdict, outcome.message)
-    parts.crash = outcome.crash
-    hint = getattr(error, "hint", "")
+    parts.crash, parts.obstacle = outcome.crash, outcome.obstacle
+    hint, more = getattr(error, "hint", ""), getattr(error, "more", "")
     if outcome.verdict in ("failed", "warning"):
-        parts.hint, parts.more, parts.read = verdict.choose_advice(get_marker(item), failures, hint)
+        parts.hint, parts.more, parts.read = verdict.choose_advice(
+            get_marker(item), failures, hint, more
+        )
     if outcome.verdict == "failed":
         evidence = _gather_evidence(item, parts)
         parts = opening.put_cause_first(parts, hint, evidence)
@@ -451,8 +453,7 @@ def _drop_shown_evidence(item: pytest.Item, evidence: list[Evidence]) -> list[Ev
     """Leave out the evidence that an earlier check of this chapter has shown."""
     new_evidence, progress = [], item.config.stash[_PROGRESS]
     for piece in evidence:
-        # An operation that hangs is the same evidence, however many seconds have passed.
-        key = _get_chapter(item) + re.sub(r"\d+ s\b", "", piece.title)
+        key = _get_chapter(item) + (piece.key if isinstance(piece, Hanging) else piece.title)
         if key not in progress.shown:
             new_evidence.append(piece)
         progress.shown.add(key)
@@ -474,7 +475,8 @@ def _decide_outcome(item: pytest.Item, call: pytest.CallInfo) -> verdict.Outcome
     item.stash[_SKIPPED_FOR] = cause
     title, chapter = _list_titles(item.session)[cause], cause.partition("/")[0]
     place = "" if chapter == _get_chapter(item) else f" of {chapter}"
-    return outcome._replace(verdict="skipped", message=f"needs “{title}”{place}, which failed")
+    message = f"needs “{title}”{place}, which failed"
+    return outcome._replace(verdict="skipped", message=message, obstacle="")
 
 
 def _enter_verdict(

@@ -16,6 +16,7 @@ from halab.core.conditions import NoCondition
 from halab.core.errors import HalabError, HostKeyRefused, StudentError, Unreachable
 from halab.core.plain_values import in_words
 from halab.grading.expect import Mismatch, describe
+from halab.grading.finding import PlacedCommand
 from halab.grading.verdict_parts import Parts, Row
 from halab.lab.lab import Lab, get_current_lab
 from halabctl.code_folders import PACKAGES
@@ -38,6 +39,8 @@ class Outcome(NamedTuple):
     message: str
     #: Where and how the check's own code crashed, if it did.
     crash: str = ""
+    #: What has kept a skipped check from observing the cluster.
+    obstacle: str = ""
 
 
 def judge_check(item: pytest.Item, call: pytest.CallInfo) -> Outcome:
@@ -50,11 +53,11 @@ def judge_check(item: pytest.Item, call: pytest.CallInfo) -> Outcome:
     if isinstance(error, (Unreachable, HostKeyRefused)) and (faults := _find_network_faults()):
         return Outcome("skipped", 0, f"needs the network of chapter 01: {describe(faults)}")
     if isinstance(error, Unobserved):
-        return Outcome("skipped", 0, f"could not be checked: {describe(error)}")
+        return _skip_unobserved(describe(error), share=0)
     if isinstance(error, Mismatch) and error.unobserved:
         texts = {row.of: row.text for row in error.as_rows}
-        observed = in_words(texts).removeprefix(": ")  # a single row has no subject
-        return Outcome("skipped", error.share, f"could not be checked: {observed}")
+        observed = (texts[""] or "nothing") if "" in texts else in_words(texts)
+        return _skip_unobserved(observed, error.share)
     if isinstance(error, (StudentError, pytest.fail.Exception)):
         return Outcome("failed", getattr(error, "share", 0), str(error))
     if isinstance(error, AssertionError) and _is_raised_by_check(item, call):
@@ -66,11 +69,20 @@ def judge_check(item: pytest.Item, call: pytest.CallInfo) -> Outcome:
     return _describe_crash(item, call.excinfo)
 
 
+def _skip_unobserved(obstacle: str, share: float) -> Outcome:
+    """Return the outcome of a check that got no answer from a node or a daemon."""
+    message = f"could not be checked: {obstacle}"
+    return Outcome("skipped", share, message, obstacle=_make_printable(obstacle))
+
+
 def make_parts(error: BaseException | None, verdict: str, message: str) -> Parts:
     """Return the fields of a check's message, taken from the error that it raised."""
     if verdict == "skipped" or not isinstance(error, HalabError):
         return Parts(sentence=_make_printable(message))
     if isinstance(error, Mismatch):
+        command, place = error.fix or "", ""
+        if isinstance(command, PlacedCommand):
+            command, place = command.line, command.place
         return Parts(
             sentence=_make_printable(error.sentence),
             expected=_make_printable(error.expected),
@@ -79,7 +91,9 @@ def make_parts(error: BaseException | None, verdict: str, message: str) -> Parts
                 for row in error.as_rows
             ],
             right=list(error.right_nodes),
-            command=_make_printable(error.fix or ""),
+            command=_make_printable(command),
+            place=place,
+            cause=error.cause,
         )
     fields = Parts(fix=_make_printable(error.fix or ""))
     if verdict == "error":
@@ -166,15 +180,13 @@ def _is_raised_by_check(item: pytest.Item, call: pytest.CallInfo) -> bool:
     return folder in (item.path.parent, item.config.rootpath)
 
 
-def choose_advice(mark: dict, failures: int, hint: str) -> list[str]:
+def choose_advice(mark: dict, failures: int, hint: str, more: str) -> list[str]:
     """Return the hint, further help from the second failure on, and what to read.
 
-    Each may be empty. `mark` has the arguments of the check's marker. `hint` is the finding's own,
-    if it has one (`halab.grading.expect.hinted`), and replaces the marker's.
+    Each may be empty. `mark` has the arguments of the check's marker. `hint` and `more` are the
+    finding's own. If it has a hint (`halab.grading.expect.hinted`), both replace the marker's.
     """
-    if hint:
-        hint, _, more = hint.partition("\n")
-    else:
+    if not hint:
         hint, more = mark.get("hint", ""), mark.get("more", "")
     texts = hint, more if failures > 1 else "", mark.get("read", "")
     return [_make_printable(_fill_in_values(str(text))) if text else "" for text in texts]

@@ -28,7 +28,7 @@ from halab.host.lab_host import Host, readable_umask
 from halab.lab.lab import get_current_lab
 from halabctl.cli.lab_host_entry import become_root, build_image, make_printer, remove_lab, screen
 from halabctl.machine import programs, uninstalling
-from halabctl.machine.doctor import examine, require_for_image
+from halabctl.machine.doctor import IMAGE, MACHINE_IMAGE, examine, require_for_image
 from halabctl.migrations import kernel
 from halabctl.root_side.engines.selection import make_engine
 from halabctl.root_side.images import archive, chapter_packages
@@ -99,7 +99,7 @@ def doctor(as_json: bool, show: bool) -> int:
             screen.print(f"{mark} {finding.what}: {finding.seen}")
             if not finding.ok:
                 screen.print(f"    fix: {finding.fix}")
-    complete = all(finding.ok for finding in findings if "golden image" not in finding.what)
+    complete = all(finding.ok for finding in findings if finding.what not in (IMAGE, MACHINE_IMAGE))
     return 0 if complete else LabError.exit_code
 
 

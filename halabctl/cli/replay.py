@@ -107,11 +107,12 @@ def compare_with_first_page(
     graded = {chapter.name: chapter for chapter in outcome.chapters}
     table = [f"\n{'chapter':<{width}}{'first page':<14}replay"]
     remarks = []
-    has_endless_cell = False
+    has_endless_cell = has_untested_chapter = False
     for name in packed:
         shown_grade, part = shown.get(name), outcome.parts.get(name)
         replayed_grade = graded.get(name, Chapter(name=name))
         is_tested = part and not part.error
+        has_untested_chapter |= not is_tested
         maximum = replayed_grade.max_points or maximum_points.compute_for_chapter(name)
         shown_score = f"{shown_grade.points:g} of {maximum:g}" if shown_grade else "–"
         replayed_score = f"{replayed_grade.points:g} of {maximum:g}" if is_tested else "untested"
@@ -126,7 +127,7 @@ def compare_with_first_page(
             remarks += _explain_credit(replayed_grade)
             remarks += [note for note in outcome.notes if note.startswith(name)]
             remarks += describe_failed_cells(outcome, name)
-    if any(line.endswith("untested") for line in table):
+    if has_untested_chapter:
         reason = outcome.error or "; ".join(outcome.notes)
         return [*table, *remarks, f"your hand-in is written, but untested: {reason}"]
     if all(name in graded and not graded[name].exit_code for name in packed):

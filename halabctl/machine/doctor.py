@@ -41,6 +41,8 @@ RECOMMENDED_MEMORY_MIB = 2048
 BASE_MEMORY_MIB = 512
 CONTAINER_MEMORY_MIB = 128
 MIB = 2**20
+#: The names of the findings about the images, which `halab up` builds if they are missing.
+IMAGE, MACHINE_IMAGE = "the golden image", "the golden image on a disk"
 
 
 @dataclass(frozen=True)
@@ -284,10 +286,10 @@ def _check_image(settings: Settings) -> Iterator[Finding]:
         return
     image = Image(settings)
     is_present = image.built or image.packed.exists()
-    yield Finding("the golden image", is_present, str(image), "halab image")
+    yield Finding(IMAGE, is_present, str(image), "halab image")
     if settings.capabilities.boots_kernel and image.built:
         disk = MachineImage(image)
-        yield Finding("the golden image on a disk", disk.built, str(disk), "halab image")
+        yield Finding(MACHINE_IMAGE, disk.built, str(disk), "halab image")
         yield _check_accelerator(settings, disk)
 
 

@@ -1,7 +1,8 @@
 """Give fields to the verdicts in reports of halab 0.4 and earlier, which have only a message.
 
 Pages show a verdict from its fields. Without this conversion, an old message is still shown whole,
-but as one block of text. The stored report is not changed.
+but as one block of text. Later reports have fields, but may have a command's place within the
+command. The stored report is not changed.
 """
 
 import re
@@ -18,6 +19,8 @@ LABEL = re.compile(
 NEXT_NODE = re.compile(r"; (?=(?:\w+ of )?(?:[a-z]{3,12}\d\d(?:, | and |(?=: )))+: )")
 #: One such answer. The groups are its nodes and its text.
 NODE_ANSWER = re.compile(rf"(?s)({NODES.pattern}): (.*)")
+#: The comma between a command and its place, as in `ss -ltn, on pacemaker01`.
+BEFORE_PLACE = re.compile(r", (?=(?:on|in) [\w ]+$)")
 #: The message of a check that was skipped because of another one of its chapter.
 NEEDS = re.compile(r"needs “(.*)”, which ")
 
@@ -30,10 +33,18 @@ def find_needed_id(check: Check, neighbours: list[Check]) -> str:
 
 
 def add_parts(check: Check) -> Check:
-    """Return a copy of an old check with the fields of its message; any other check as it is."""
-    if check.parts or not check.message:
+    """Return a check with all fields that today's reports have for its message."""
+    if check.parts:
+        return check.model_copy(update={"parts": _separate_place(check.parts)})
+    if not check.message:
         return check
     return check.model_copy(update={"parts": parse_message(check.message)})
+
+
+def _separate_place(parts: Parts) -> Parts:
+    """Move a place at the end of the command into its own field."""
+    command, *place = BEFORE_PLACE.split(parts.command, maxsplit=1)
+    return parts.model_copy(update={"command": command, "place": place[0]}) if place else parts
 
 
 def parse_message(message: str) -> Parts:
@@ -50,7 +61,7 @@ def parse_message(message: str) -> Parts:
     for text in filter(None, NEXT_NODE.split(join_texts("observed", "seen"))):
         answer = NODE_ANSWER.fullmatch(text)
         observed.append(Row(of=answer[1], text=answer[2]) if answer else Row(text=text))
-    return Parts(
+    parts = Parts(
         sentence=sentence.strip(),
         expected=join_texts("expected"),
         observed=observed,
@@ -61,3 +72,4 @@ def parse_message(message: str) -> Parts:
         more=join_texts("do"),
         read=join_texts("read"),
     )
+    return _separate_place(parts)

@@ -66,8 +66,8 @@ def test_only_a_proxy_that_loses_requests_twice_is_blamed(runs, blamed, monkeypa
     ("holders", "leaves", "finding"),
     [
         (["b"], False, None),
-        ([], True, "HAProxy ran on b; holders of the address: none"),
-        (["a"], False, "it stayed on a without HAProxy"),
+        ([], True, proxies.LeftBehind("HAProxy ran on b; holders of the address: none", "b")),
+        (["a"], False, proxies.LeftBehind("it stayed on a without HAProxy", "a")),
         (["a"], True, None),
     ],
 )

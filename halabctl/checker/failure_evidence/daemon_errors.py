@@ -55,6 +55,12 @@ SERVER_NAME_REMARK = re.compile(r"AH00558: .*? suppress this message ?")
 APACHE_ERROR = re.compile(r"(?m)^\[(.*?)\] \[\w*:(?:error|crit|alert|emerg)\] (?:\[.*?\] )*(.*)")
 
 
+class Hanging(Evidence):
+    """An operation that has not ended. `key` identifies it, because its title changes with time."""
+
+    key: str
+
+
 class Failure(Evidence):
     """Evidence of a failed unit or resource, which `opening` may put at the start of a verdict."""
 
@@ -218,7 +224,8 @@ def _describe_hanging_operation(operation: Operation, node_name: str, survey: Su
         )
     began = survey.now - operation.age - 1  # the age is rounded down to whole seconds
     errors = _list_agent_errors(survey, operation.resource, began, survey.now)
-    return Evidence(title=title, lines=errors)
+    key = f"{node_name} {operation.resource} {operation.task} {operation.pid}"
+    return Hanging(title=title, lines=errors, key=key)
 
 
 def _describe_failed_operation(failure: pacemaker.Element, survey: Survey) -> Evidence:

@@ -85,7 +85,7 @@ def find_invisible_characters(
 def find_ignored_options(surveys: dict[str, Survey], parts: Parts) -> list[HiddenCause]:
     """Return at most one misspelt or misplaced option, whose right name the verdict mentions."""
     verdict_text = join_texts(parts)
-    names_ignored_option = "ignores" in parts.sentence or "does not know" in parts.sentence
+    names_ignored_option = parts.cause == "ignored option"
     for node_name, survey in surveys.items():
         for option in (*_find_in_pacemaker(survey), *_find_in_corosync(node_name, survey)):
             is_explained_already = names_ignored_option and option.written in parts.sentence

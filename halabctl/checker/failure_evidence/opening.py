@@ -22,7 +22,7 @@ def put_cause_first(parts: Parts, finding_hint: str, evidence: list[Evidence]) -
     `finding_hint` is the advice of the check's finding, not that of its marker. An invisible
     character goes before all other causes, because the error that it causes makes no sense alone.
     """
-    if invisible.PHRASE in parts.sentence:  # the check has found the character itself
+    if parts.cause == "invisible character":  # the check has found the character itself
         return parts
     hidden_causes = [piece for piece in evidence if isinstance(piece, HiddenCause)]
     if hidden_causes and isinstance(hidden_causes[0], InvisibleCharacter):
@@ -44,6 +44,7 @@ def _open_with_hidden_cause(parts: Parts, cause: HiddenCause) -> Parts:
         # The check's own advice still counts if this was not the only mistake.
         "more": invisible.spell_out(parts.hint),
         "command": cause.command or parts.command,
+        "place": "" if cause.command else parts.place,
     }
     return parts.model_copy(update=changes)
 
@@ -54,8 +55,7 @@ def _choose_failure(parts: Parts, finding_hint: str, evidence: list[Evidence]) -
     A dead daemon explains any verdict, on whichever node it has died. The exception is a check that
     has found out by itself why that daemon is dead.
     """
-    # A hint that only points to the journal names no cause.
-    check_knows_cause = bool(finding_hint) and "journal" not in finding_hint
+    check_knows_cause = bool(finding_hint) and parts.cause != "unknown"
     explained_units = set()
     for failure in evidence:
         if not isinstance(failure, Failure):
@@ -88,8 +88,13 @@ def _open_with_failure(parts: Parts, failure: Failure) -> Parts:
     is_redundant = _has_name(parts.sentence, failure.subject) and _is_about(parts.sentence, failure)
     if not is_redundant:
         sentence = f"{sentence} {parts.sentence}".strip()
-    command = f"journalctl --unit {failure.unit}, on {failure.nodes[0]}"
-    changes = {"sentence": sentence, "hint": failure.hint, "more": "", "command": command}
+    changes = {
+        "sentence": sentence,
+        "hint": failure.hint,
+        "more": "",
+        "command": f"journalctl --unit {failure.unit}",
+        "place": f"on {failure.nodes[0]}",
+    }
     return parts.model_copy(update=changes)
 
 

@@ -17,7 +17,7 @@ import itables.options
 from halab.core.errors import StudentError
 from halab.core.template import render
 from halab.grading.report import SIGNS, Check
-from halab.grading.verdict_prose import mark_up_code
+from halab.grading.verdict_prose import as_message, mark_up_code
 from halabctl.classroom.gradebooks import tables
 from halabctl.classroom.gradebooks.class_answers import ClassAnswers, collect_answers
 from halabctl.classroom.gradebooks.inert_markdown import render_markdown
@@ -59,8 +59,8 @@ def collect_mistakes(outcomes: Iterable[Outcome]) -> list[Mistake]:
                     mistake.students.append(outcome.student)
                     # The evidence differs between students who made the same mistake.
                     message = check.message
-                    for evidence in check.parts.evidence if check.parts else ():
-                        message = message.replace(f"\n{evidence}", "")
+                    if check.parts and check.parts.evidence:
+                        message = as_message(check.parts.model_copy(update={"evidence": []}))
                     mistake.messages.setdefault(message, []).append(outcome.student)
     return sorted(by_check.values(), key=lambda mistake: -len(mistake.students))
 

@@ -64,7 +64,10 @@ def use_device(monkeypatch, agent="fence_xvm", **params):
 
 def test_the_resource_that_adds_an_address(cluster):
     lab, _ = cluster('<primitive id="R"><nvpair name="ip" value="192.0.2.1"/></primitive>')
-    addresses = [f"{lab[1].address}/24 on eth0", "192.0.2.1/24 on eth0"]
+    addresses = [
+        environment.HeldAddress(str(address), environment.Place("eth0", 24))
+        for address in (lab[1].address, "192.0.2.1")
+    ]
     assert "R adds it" in cause(environment.explain_address(lab, {lab[1].name: addresses}))
 
 
@@ -170,7 +173,7 @@ def test_a_delay_that_delays_nothing(cluster):
 
 def test_a_missing_colocation_or_order(cluster):
     lab, cib = cluster()
-    left_behind = balancing.explain_left_behind(lab, "pacemaker", f"it stayed on {lab[1].name}")
+    left_behind = balancing.explain_left_behind(lab, "pacemaker", "it stayed", lab[1].name)
     assert "no colocation ties ClusterIP" in cause(left_behind)
     assert "no colocation ties DbIP" in cause(database.explain_address_on_standby(cib))
     assert "no order puts" in cause(database.explain_failed_cold_start(cib))
@@ -207,7 +210,8 @@ def test_only_a_timeout_below_msgwait(cluster, monkeypatch, seconds, disabled, i
     lab, _ = cluster(outputs={"dump": "Timeout (msgwait)  : 20"})
     use_device(monkeypatch, "fence_sbd", power_timeout=seconds, disable_timeout=disabled)
     assert (
-        "power_timeout" in cause(storage.explain_failed_takeover(lab, storage.shop.UNFENCED))
+        "power_timeout"
+        in cause(storage.explain_failed_takeover(lab, storage.shop.PowerCut(is_unfenced=True)))
     ) == is_known
 
 

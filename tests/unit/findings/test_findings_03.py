@@ -13,9 +13,11 @@ def test_the_diagnosis_keeps_its_answer(planted, monkeypatch):
     monkeypatch.setattr(_findings.pacemaker, "status", lambda node: MagicMock(resources={}))
     lab = MagicMock()
     lab.nodes[0].run.return_value.ok = planted
-    advice = "`maintenance-mode=true` in crm_config is the cause\n`undo`"
-    hint = _findings.explain_hindrance(lab, "nothing starts", advice).hint
-    assert ("maintenance" in hint) is not planted
+    advice = _findings.causes.Advice(
+        "remove it", "`undo`", ("`maintenance-mode=true` in crm_config",), ("maintenance-mode",)
+    )
+    finding = _findings.explain_hindrance(lab, "nothing starts", advice)
+    assert ("maintenance" in str(finding)) is not planted
 
 
 def test_the_node_that_names_another_dc_is_blamed():

@@ -5,9 +5,11 @@ from types import SimpleNamespace
 import pytest
 from lxml import etree
 
+from halab.access.addresses import Place
 from halab.cluster import causes, effective, pacemaker
 from halab.core import timeouts
-from halab.grading.expect import Mismatch
+from halab.drills.units import DownUnit
+from halab.grading.expect import Mismatch, describe
 from halab.lab.lab import Lab
 from halab.lab.node import Node
 from halab.our_checks.ch04_virtual_ip import _findings as address
@@ -81,12 +83,13 @@ def test_a_diagnosis_keeps_its_cause(lab, monkeypatch, planted):
 
 
 def test_a_failure_is_put_into_words(lab):
-    found = symptoms.explain_failure(lab[1], ["my_ip_start_0 on pacemaker02: Not configured"])
+    failure = symptoms.pacemaker.Failure("my_ip_start_0", "pacemaker02", "Not configured")
+    found = symptoms.explain_failure(lab[1], [failure])
     assert found.sentence == 'The start of my_ip failed on pacemaker02: "Not configured".'
 
 
 def test_the_node_with_the_rarest_view_comes_first(lab):
-    views = {node.name: f"members 1 2 3, quorum, configuration {node is lab[2]}" for node in lab}
+    views = {node.name: symptoms.View((1, 2, 3), True, str(node is lab[2])) for node in lab}
     assert symptoms.explain_disagreement(lab, views).sentence.startswith(
         "pacemaker02 reports another"
     )
@@ -111,9 +114,12 @@ def test_the_reason_for_too_little_stickiness_comes_first(section, content, valu
 @pytest.mark.parametrize(
     ("advice", "end"),
     [
-        (f"`a=1` of R{causes.IS_THE_CAUSE}\n`undo`", ", because of `a=1` of R."),
-        (f"{causes.ARE_THE_CAUSE}`a=1`; `b=2`\n`undo`", ", because of `a=1` and `b=2`."),
-        ("look at the journal\n`undo`", "."),
+        (causes.Advice("remove it", "`undo`", ("`a=1` of R",)), ", because of `a=1` of R."),
+        (
+            causes.Advice("remove one", "`undo`", ("`a=1`", "`b=2`")),
+            ", because of `a=1` and `b=2`.",
+        ),
+        (causes.Advice("look at the journal", "`undo`"), "."),
     ],
 )
 def test_a_setting_that_the_scheduler_blames_is_in_the_sentence(advice, end):
@@ -205,3 +211,31 @@ def test_apache_does_not_run_between_two_failed_starts(lab, monkeypatch, role):
     answer(monkeypatch, STATUS % role)
     with pytest.raises(Mismatch, match="WebSite: does not run"):
         checks.test_tidy(lab)
+
+
+@pytest.mark.parametrize(
+    ("place", "words"),
+    [
+        ("nowhere", "No node holds"),
+        (Place("eth0", 32), "has 10.0.0.1/32 on eth0, but needs"),
+        (Place("eth0", 24, again=(Place("lo", 8),)), "once: as /24 on eth0 and /8 on lo."),
+    ],
+)
+def test_a_misplaced_address_is_put_into_words(place, words):
+    assert words in address.explain_placement("10.0.0.1", place, 24, "").sentence
+    assert describe(place) == str(place)
+
+
+@pytest.mark.parametrize(
+    ("state", "command"),
+    [
+        ("masked", "systemctl is-enabled corosync"),
+        ("disabled", "systemctl is-enabled corosync"),
+        ("waiting", "systemctl cat corosync"),
+        ("failed", None),
+    ],
+)
+def test_the_advice_for_a_boot_follows_the_state_of_the_unit(state, command):
+    reason = symptoms.describe_down_unit(DownUnit("corosync", state, "other.service is masked"))
+    finding = symptoms.explain_boot_obstacle("It is gone.", reason)
+    assert (finding and finding.command) == command

@@ -71,10 +71,8 @@ def test_a_cause_is_named_with_the_command_that_removes_it(
     before = etree.tostring(cib)
     (found,) = causes.find_causes(cib, without(text))
     assert (found.name, found.undo) == (name, undo)
-    assert (
-        causes.advice(cib, without(text))
-        == f"{name} is the cause, so correct or remove it\n`{undo}`"
-    )
+    advice = causes.advice(cib, without(text))
+    assert (advice.settings, advice.more) == ((name,), f"`{undo}`")
     assert etree.tostring(cib) == before
 
 
@@ -96,7 +94,9 @@ def test_a_cib_that_pacemaker_refuses_is_no_cure() -> None:
     def refuses(cib: Element) -> bool:
         raise StudentError("pacemaker can compute a transition", "no")
 
-    assert causes.advice(within("crm_config", values(OPTIONS, "a", "1")), refuses) == ""
+    assert (
+        causes.advice(within("crm_config", values(OPTIONS, "a", "1")), refuses) == causes.Advice()
+    )
 
 
 def test_all_settings_that_are_a_cause_together_are_named() -> None:
@@ -106,8 +106,9 @@ def test_all_settings_that_are_a_cause_together_are_named() -> None:
     def one_is_gone(cib: Element) -> bool:
         return len(cib.findall(".//nvpair")) < 2
 
-    assert causes.advice(cib, one_is_gone) == (
-        "these settings together are the cause: `a=1` in crm_config; `b=2` in crm_config\n"
+    advice = causes.advice(cib, one_is_gone)
+    assert advice.settings == ("`a=1` in crm_config", "`b=2` in crm_config")
+    assert advice.more == (
         "remove only the wrong one: `crm_attribute --type crm_config --name a --delete` or "
         "`crm_attribute --type crm_config --name b --delete`"
     )
@@ -132,9 +133,9 @@ def test_nobody_is_told_to_delete_a_threshold_or_the_fail_counts_that_reach_it()
     counts = ["fail-count-R#monitor_5000"] * 2
     cib = with_node_attributes(f"<rsc_defaults>{threshold}</rsc_defaults>", *counts)
     advice = causes.advice(cib, without_one_of("threshold", "fail-count"))
-    assert "remove their cause first" in advice
-    assert "threshold" not in advice and "delete" not in advice
-    assert causes.advice(cib, without("threshold")).startswith("`migration-threshold=2` in")
+    assert "remove their cause first" in advice.more
+    assert "threshold" not in str(advice) and "delete" not in str(advice)
+    assert causes.advice(cib, without("threshold")).options == ("migration-threshold",)
 
 
 def test_a_safeguard_is_not_offered_in_place_of_the_wrong_setting() -> None:
@@ -142,11 +143,11 @@ def test_a_safeguard_is_not_offered_in_place_of_the_wrong_setting() -> None:
     constraints = '<constraints><rsc_colocation id="together"/></constraints>'
     cib = with_node_attributes(resources + constraints)
     advice = causes.advice(cib, without_one_of("maintenance", "together"))
-    assert advice.startswith("`maintenance=true` of R is the cause") and "together" not in advice
+    assert advice.settings == ("`maintenance=true` of R",) and "together" not in str(advice)
 
 
 def test_a_health_attribute_is_a_report_of_the_cause() -> None:
     strategy = values(OPTIONS, "node-health-strategy", "migrate-on-red")
     cib = with_node_attributes(f"<crm_config>{strategy}</crm_config>", "#health-disk")
     advice = causes.advice(cib, without_one_of("strategy", "#health"))
-    assert "find it, and repair it" in advice and "strategy" not in advice
+    assert "find it, and repair it" in advice.hint and "strategy" not in str(advice)

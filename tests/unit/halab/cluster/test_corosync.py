@@ -209,7 +209,7 @@ MALFORMED = (
 
 def test_an_unknown_option_is_named_with_the_one_that_is_most_like_it() -> None:
     cmap = {"totem.tokn": "1000", "nodelist.node.0.zzz": "1", "totem.token": "1000"}
-    assert corosync.find_unknown_options(cmap) == [
+    assert list(map(str, corosync.find_unknown_options(cmap))) == [
         "nodelist.node.0.zzz",
         "totem.tokn (did you mean token?)",
     ]
@@ -265,9 +265,12 @@ def test_a_healthy_file_has_no_unknown_option(captured: Read, name: str) -> None
 
 
 def unknown(captured: Read, *lines: str) -> list[str]:
-    return corosync.find_unknown_options(
-        corosync.parse_cmap("\n".join([captured("cmap.txt").rstrip("\n"), *lines]))
-    )
+    cmap = corosync.parse_cmap("\n".join([captured("cmap.txt").rstrip("\n"), *lines]))
+    return list(map(str, corosync.find_unknown_options(cmap)))
+
+
+def compare(started: dict[str, str], running: dict[str, str]) -> dict[str, str]:
+    return {key: str(change) for key, change in corosync.compare_settings(started, running).items()}
 
 
 def test_unknown_options_are_listed_sorted(captured: Read) -> None:
@@ -340,25 +343,21 @@ def settings(captured: Read, old: str = "", new: str = "") -> dict[str, str]:
 def test_a_corosync_that_read_its_file_differs_in_nothing(captured: Read) -> None:
     found = settings(captured)
     assert (found["totem.token"], found["UDP sockets"]) == ("1000", "192.168.100.10:5405")
-    assert corosync.compare_settings(found, settings(captured)) == {}
+    assert compare(found, settings(captured)) == {}
 
 
 @pytest.mark.parametrize("name", ["totem.token", "totem.crypto_cipher", "nodelist.node.1.name"])
 def test_an_option_that_one_of_the_two_lacks_is_listed(captured: Read, name: str) -> None:
     whole, line = settings(captured), name + r" "
     without = settings(captured, line, "runtime.x ")
-    assert corosync.compare_settings(without, whole) == {
-        name: f"nothing at the next start, {whole[name]} now"
-    }
-    assert corosync.compare_settings(whole, without) == {
-        name: f"{whole[name]} at the next start, nothing now"
-    }
+    assert compare(without, whole) == {name: f"nothing at the next start, {whole[name]} now"}
+    assert compare(whole, without) == {name: f"{whole[name]} at the next start, nothing now"}
 
 
 def test_options_of_an_interface_and_users_count(captured: Read) -> None:
     lines = "totem.interface.0.mcastport (u16) = 5409\nuidgid.config.uid.33 (u8) = 1\n"
     changed = settings(captured, "totem.token ", f"{lines}totem.token ")
-    assert corosync.compare_settings(changed, settings(captured)) == {
+    assert compare(changed, settings(captured)) == {
         "totem.interface.0.mcastport": "5409 at the next start, nothing now",
         "uidgid.config.uid.33": "1 at the next start, nothing now",
     }
@@ -378,18 +377,14 @@ def test_a_rule_that_a_reload_changed_only_in_the_map(
         corosync.parse_settings(text + line + with_rule),
     )
     name = f"quorum.{option}"
-    assert corosync.compare_settings(deleted[1], deleted[0]) == {
-        name: "nothing at the next start, 1 now"
-    }
-    assert corosync.compare_settings(added[1], added[0]) == {
-        name: "1 at the next start, nothing now"
-    }
+    assert compare(deleted[1], deleted[0]) == {name: "nothing at the next start, 1 now"}
+    assert compare(added[1], added[0]) == {name: "1 at the next start, nothing now"}
 
 
 def test_a_cancelled_wait_for_all_is_no_difference(captured: Read) -> None:
     text = captured("cmap-conf.txt") + SOCKET.format(5405)
     unblocked = corosync.parse_settings(text + "quorum.cancel_wait_for_all (u8) = 0\n")
-    assert corosync.compare_settings(settings(captured), unblocked) == {}
+    assert compare(settings(captured), unblocked) == {}
 
 
 def test_a_provider_that_a_reload_dropped_from_the_map_runs_on(captured: Read) -> None:
@@ -402,13 +397,11 @@ def test_a_provider_that_a_reload_dropped_from_the_map_runs_on(captured: Read) -
 def test_another_port_is_told_only_when_no_option_explains_it(captured: Read) -> None:
     now, text = settings(captured), captured("cmap-conf.txt")
     other = corosync.parse_settings(text + SOCKET.format(5409))
-    assert corosync.compare_settings(other, now) == {
+    assert compare(other, now) == {
         "UDP sockets": "192.168.100.10:5409 at the next start, 192.168.100.10:5405 now"
     }
     other["totem.token"] = "7000"
-    assert corosync.compare_settings(other, now) == {
-        "totem.token": "7000 at the next start, 1000 now"
-    }
+    assert compare(other, now) == {"totem.token": "7000 at the next start, 1000 now"}
 
 
 def test_ports_that_the_kernel_chose_are_all_the_same() -> None:

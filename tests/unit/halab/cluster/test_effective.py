@@ -125,7 +125,10 @@ def test_a_name_that_no_daemon_describes_is_unknown() -> None:
         ("stonith-enable", ["stonith-enable (did you mean stonith-enabled?)"]),
         ("zzz", ["zzz"]),
     ):
-        assert option_names.list_unknown(node, etree.fromstring(text % name)) == unknown
+        assert (
+            list(map(str, option_names.list_unknown(node, etree.fromstring(text % name))))
+            == unknown
+        )
 
 
 def test_a_default_is_unknown_only_where_pacemaker_lists_them() -> None:
@@ -136,7 +139,7 @@ def test_a_default_is_unknown_only_where_pacemaker_lists_them() -> None:
     old = Node(metadata=DESCRIPTION % "a")
     new = Node(metadata=DESCRIPTION % "a", crm_resource=listed)
     assert option_names.list_unknown(old, cib) == []
-    assert option_names.list_unknown(new, cib) == ["x"]
+    assert list(map(str, option_names.list_unknown(new, cib))) == ["x"]
 
 
 def test_daemons_that_describe_nothing_are_an_error(cib: Element) -> None:

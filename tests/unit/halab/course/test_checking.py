@@ -164,6 +164,7 @@ def test_checks_that_a_node_without_power_has_skipped_blame_nobody(verdicts, mon
 
 def test_any_other_skipped_check_gives_its_own_reason():
     message = "could not be checked: corosync does not run"
-    skipped = Check(id="a", title="a", verdict="skipped", message=message)
+    parts = {"sentence": message, "obstacle": "corosync does not run"}
+    skipped = Check(id="a", title="a", verdict="skipped", message=message, parts=parts)
     error = checking._make_failure_error("chapter 02", Chapter(name=ONE, checks=[skipped]), "")
     assert str(error).startswith("halab could not check chapter 02: corosync does not run")

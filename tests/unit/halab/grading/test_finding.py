@@ -19,7 +19,7 @@ def failure(says, find=str):
 def test_a_finding_brings_its_own_sentence_advice_and_command():
     found = failure(lambda: Finding("It is b.", "look", "mend", "d"))
     assert str(found) == "It is b.\nexpected: a\nobserved: b\nshown by: d"
-    assert found.hint == "look\nmend"
+    assert (found.hint, found.more) == ("look", "mend")
 
 
 def test_a_cause_replaces_the_advice_for_the_symptom():

@@ -9,8 +9,10 @@ from lxml.html import fromstring
 
 from halab.grading import verdict_prose
 from halab.grading._repetitions import BLANK
-from halab.grading.expect import describe
+from halab.grading.expect import Mismatch, describe
+from halab.grading.finding import add_place
 from halab.grading.report import Chapter, Check
+from halabctl.checker import verdict as checker_verdict
 from halabctl.cli import verdict_table
 from halabctl.migrations import verdict_messages
 from tests.released import DATA
@@ -93,3 +95,17 @@ def test_the_place_of_a_command_is_no_code():
     assert "<code>ss -ltn</code> on node03" in verdict_prose.as_html(
         parse("shown by: ss -ltn, on node03")
     )
+
+
+def test_a_command_and_its_place_reach_the_page_as_two_fields():
+    mismatch = Mismatch("a", "b", add_place("echo a, on b", "on node01 and node02"))
+    parts = checker_verdict.make_parts(mismatch, "failed", "")
+    shown = verdict_prose.make_verdict(parts)
+    assert (shown.command, shown.place) == ("echo a, on b", " on node01 and node02")
+    assert "shown by: echo a, on b, on node01 and node02" in verdict_prose.as_message(parts)
+
+
+def test_an_older_report_gets_the_place_out_of_its_command():
+    old = Check(id="a", title="a", verdict="failed", parts={"command": "ss -ltn, on node03"})
+    parts = verdict_messages.add_parts(old).parts
+    assert (parts.command, parts.place) == ("ss -ltn", "on node03")

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 import pytest
 
+from halab.cluster import pacemaker
 from halab.core.error_data import ErrorData
 from halab.core.errors import DeadlinePassed, StudentError
 from halab.grading import verdict_prose
@@ -94,9 +95,10 @@ def test_an_error_is_quoted_once():
 
 
 def test_a_failure_on_several_nodes_is_named_once():
-    row = Row(text="A on node01: failed, A on node02: failed, A on node03: failed twice")
-    (shown,) = condense(Parts(observed=[row])).observed
-    assert shown.text == "A on node01 and node02: failed, A on node03: failed twice"
+    results = {"node01": "failed", "node02": "failed", "node03": "failed twice"}
+    failures = [pacemaker.Failure("A", node, result) for node, result in results.items()]
+    shown = describe(pacemaker.merge_failures(failures))
+    assert shown == "A on node01 and node02: failed, A on node03: failed twice"
 
 
 def test_apache_names_each_error_once():

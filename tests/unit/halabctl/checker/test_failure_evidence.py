@@ -200,13 +200,13 @@ OLDER = "Received config version (2) is different than my config version (1)! Ex
 def opened(settings, monkeypatch):
     """A verdict after corosync has ended on the third node, with an error of the priority `err`."""
 
-    def verdict(sentence, advice="", error=OLDER, before=""):
+    def verdict(sentence, advice="", error=OLDER, before="", cause=""):
         lab, line = Lab(settings), f"9.0 corosync[7]:   [CMAP  ] {error}"
         journal = f"failed\n{before}8.5 corosync[7]: cannot pin\n{line}\n! {line}"
         surveys = {node: Survey(diagnosis_marks=".") for node in lab}
         surveys[lab[3]].units["corosync"] = parse_unit(journal)
         monkeypatch.setattr(gather, "_survey_lab", lambda *_: (surveys, {}))
-        parts = Parts(sentence=sentence, hint="start it")
+        parts = Parts(sentence=sentence, hint="start it", cause=cause)
         return opening.put_cause_first(
             parts, advice, gather.gather_evidence(lab, ["corosync"], parts)
         )
@@ -214,9 +214,9 @@ def opened(settings, monkeypatch):
     return verdict
 
 
-@pytest.mark.parametrize("advice", ["", "start it\nif it ends again, its journal says why"])
-def test_a_daemons_error_replaces_general_advice(opened, advice):
-    parts = opened("On pacemaker03, corosync is failed.", advice)
+@pytest.mark.parametrize(("advice", "cause"), [("", ""), ("start it", "unknown")])
+def test_a_daemons_error_replaces_general_advice(opened, advice, cause):
+    parts = opened("On pacemaker03, corosync is failed.", advice, cause=cause)
     assert parts.sentence == f"On pacemaker03, corosync has ended with an error: `{OLDER}`."
     assert "start it" not in parts.hint
 
