@@ -68,7 +68,7 @@ def test_onlooker_marks_actions_and_never_fails_a_drill(broken, offered, monkeyp
     )
     with story.record_timeline(LAB):
         progress_events.report_step("crashing pacemaker01")
-        progress_events.report_step("pacemaker01 is fenced after 4 s")
+        story.report_result("pacemaker01 is fenced", 4)
         before = len(asked)
         eventually(lambda: broken == "start" or len(asked) > before + 1, within=10)
     marks = [text for history in offered for _, text in history.marks]
