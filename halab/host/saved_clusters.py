@@ -9,6 +9,7 @@
     records/maker           the id of the command that made the cluster, until it is a student's
     records/practice        exists while the nodes belong to an incident; it has the number of the
                             cluster that comes back afterwards, or 0
+    records/arriving        a link to the number of the kept cluster that is being brought back
     records/copying         exists from the start of a copy of a snapshot until a node has them
     records/incidents.json  the attempts at incidents (`halab.lab.incident_record`)
     replaced/N/             a cluster that a reset or a run replaced, in the same form
@@ -124,6 +125,19 @@ def find_cluster_before_practice(paths: LabPaths) -> int:
         if str(kept.number) == recorded_number:
             return kept.number
     return 0
+
+
+def arriving_mark(paths: LabPaths) -> Path:
+    """Return the link that exists while a kept cluster moves into the lab."""
+    return paths.records / "arriving"
+
+
+def find_arriving_cluster(paths: LabPaths) -> Replaced | None:
+    """Return the kept cluster whose move into the lab has begun and not ended, or None."""
+    if not arriving_mark(paths).is_symlink():
+        return None
+    number = arriving_mark(paths).readlink().name
+    return next((kept for kept in list_kept(paths) if str(kept.number) == number), None)
 
 
 def return_mark(paths: LabPaths) -> Path:

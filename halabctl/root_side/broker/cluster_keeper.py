@@ -13,7 +13,8 @@ import os
 import shutil
 import socket
 import threading
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from datetime import datetime
 from pathlib import Path
 
@@ -70,6 +71,8 @@ class Keeper:
         self._settings = engine.host.settings
         self._paths = self._settings.paths
         self._network = Network(engine.host)
+        with suppress(OSError), self._end_arrival():
+            self._move_arriving_in()  # the lab may have been killed in the middle of `bring_back`
 
     # -- record ---------------------------------------------------------------------------------
 
@@ -206,16 +209,44 @@ class Keeper:
                 raise make_unknown_name_error(
                     "cluster", str(number), [str(key) for key in kept_clusters]
                 )
-            kept = self._move_out(by, chapters, spare=number)
-            folder = saved_clusters.replaced_folder(self._paths) / str(number)
-            self._move_in(folder)
-            self._move_bookmark(number, 0)
-            remove_tree(folder)
-            self.mark(kept_clusters[number].maker)
+            with self._end_arrival():
+                kept = self._move_out(by, chapters, spare=number, arriving=number)
+                self._move_arriving_in()
             if not kept:
                 return []
             dropped = self._drop_oldest(kept) if kept.maker else []
             return [_describe_kept(kept), *dropped]
+
+    @contextmanager
+    def _end_arrival(self) -> Iterator[None]:
+        """Remove the mark of an arriving cluster after the block, so that only a kill leaves it.
+
+        After an error the lab goes on, and a later move would overwrite its new cluster.
+        """
+        mark = saved_clusters.arriving_mark(self._paths)
+        try:
+            yield
+        except Exception:
+            mark.unlink(missing_ok=True)
+            raise
+        mark.unlink(missing_ok=True)
+
+    def _move_arriving_in(self) -> None:
+        """Move the kept cluster that `_move_out` has marked as arriving into the empty lab.
+
+        Every step is safe to repeat, so the next start of the lab host finishes what a kill ended.
+        """
+        if arriving := saved_clusters.find_arriving_cluster(self._paths):
+            folder = saved_clusters.replaced_folder(self._paths) / str(arriving.number)
+            saved_clusters.practice_mark(self._paths).unlink(missing_ok=True)
+            self._move_in(folder)
+            for file in (saved_clusters.bookmark_file, saved_clusters.drill_note_file):
+                with suppress(OSError):
+                    file(self._paths, arriving.number).rename(file(self._paths))
+            self.mark(arriving.maker)
+            emptied_folder = folder.with_name("new")
+            remove_tree(emptied_folder)
+            remove_tree(folder.rename(emptied_folder))  # the rename ends the move in one step
 
     def bring_copy(self, number: int, chapters: int = 0) -> list[str]:
         """Set the cluster aside, and replace it by a copy of the kept cluster `number`.
@@ -289,11 +320,16 @@ class Keeper:
         saved_clusters.stopped_mark(self._paths).touch()
         (self._paths.records / CLUSTER_FILE).unlink(missing_ok=True)
         with suppress(FileNotFoundError):
-            (folder / CLUSTER_FILE).rename(self._paths.records / CLUSTER_FILE)
+            os.link(folder / CLUSTER_FILE, self._paths.records / CLUSTER_FILE)
         _move_all(folder / "nodes", self._paths.nodes)
 
-    def _move_out(self, by: str, chapters: int, spare: int = 0) -> Replaced | None:
-        """Move the cluster among the kept ones, and return its record; None without disks."""
+    def _move_out(
+        self, by: str, chapters: int, spare: int = 0, arriving: int = 0
+    ) -> Replaced | None:
+        """Move the cluster among the kept ones, and return its record; None without disks.
+
+        `arriving` is the number of the kept cluster that takes its place, if any.
+        """
         kept = None
         self._discard_copies()
         if saved_clusters.has_disks(self._paths):
@@ -321,6 +357,11 @@ class Keeper:
         with suppress(OSError):
             saved_clusters.bookmark_file(self._paths).unlink()
         incident_record.abandon(self._paths)
+        if arriving:  # before the practice's mark goes, which is the only other trace of it
+            with suppress(OSError):
+                saved_clusters.drill_note_file(self._paths).unlink()
+            # A link needs no free block, so a full disk cannot stop the exchange here.
+            saved_clusters.arriving_mark(self._paths).symlink_to(str(arriving))
         saved_clusters.practice_mark(self._paths).unlink(missing_ok=True)
         self.mark("")
         self._fence.remove()

@@ -5,6 +5,8 @@ import os
 import threading
 from contextlib import nullcontext
 from functools import cache
+from itertools import count
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -251,6 +253,42 @@ def test_the_next_command_finishes_an_interrupted_return(solved, monkeypatch, st
     assert "your own cluster is back" in ok("exec", "true")
     assert disks(solved) == ["mine"] * 3
     assert not saved_clusters.stopped_mark(solved.host.paths).exists()
+
+
+@pytest.mark.parametrize("renames", range(12))
+def test_a_lab_that_dies_at_any_move_of_the_return_gets_the_whole_cluster(
+    solved, monkeypatch, renames
+):
+    paths, rename, done = solved.host.paths, Path.rename, count()
+
+    def rename_or_die(path, target):
+        if next(done) == renames:
+            raise KeyboardInterrupt
+        return rename(path, target)
+
+    own_number = saved_clusters.find_cluster_before_practice(paths)
+    saved_clusters.bookmark_file(paths, own_number).write_text("my place")
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "rename", rename_or_die)
+        assert halab("exec", "true").exit_code == 130
+    saved_clusters.stopped_mark(paths).touch()  # as each start of a lab host does
+    cluster_keeper.Keeper(solved, None)
+    assert "your own cluster is back" in ok("exec", "true")
+    assert disks(solved) == ["mine"] * 3
+    assert saved_clusters.bookmark_file(paths).read_text() == "my place"
+    assert own_number not in [cluster.number for cluster in saved_clusters.list_kept(paths)]
+
+
+def test_a_move_that_an_error_has_ended_never_overwrites_a_later_cluster(solved, monkeypatch):
+    def refuse(*_):
+        raise LabError("the disk is full")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster_keeper.Keeper, "_move_in", refuse)
+        assert halab("exec", "true").exit_code == LabError.exit_code
+    build(solved, "later")
+    cluster_keeper.Keeper(solved, None)
+    assert (disks(solved), kept(solved)[0]) == (["later"] * 3, "mine")
 
 
 def test_a_return_that_fails_blocks_no_later_command(solved, monkeypatch):
