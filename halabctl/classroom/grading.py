@@ -24,8 +24,9 @@ from halabctl.classroom.hand_ins import intake, matching, roster, roster_file, s
 from halabctl.classroom.hand_ins.hand_in import HandIn
 from halabctl.classroom.hand_ins.matching import Entry, StudentPlan
 from halabctl.classroom.job import Job, Outcome
+from halabctl.classroom.notes import Note
 from halabctl.classroom.records import saving, term_results
-from halabctl.classroom.records.class_record import MOVED, ClassRecord
+from halabctl.classroom.records.class_record import ClassRecord
 from halabctl.classroom.records.counting import Attempt, explain_counting
 from halabctl.classroom.records.results import Results
 from halabctl.classroom.request import Progress, Request, Terminal
@@ -197,7 +198,7 @@ class Grading:
                 saving.transfer_result(results, self.outcomes[old_id], new_id)
                 self._note(f"the results of {old_id} now belong to {new_id}")
             for entry in self.record.entries:
-                for note in {note for note in entry.notes if MOVED in note}:
+                for note in {note for note in entry.notes if note.kind == "moved"}:
                     self._note(f"{entry.student}: {note}")
             results.save_record(self.record)
             self.outcomes = results.outcomes
@@ -271,9 +272,7 @@ class Grading:
             if plan:
                 self._print_notes(plan, chapter_names)
             if plan and plan.hand_in:
-                problems = [
-                    note for note in plan.entry.problems if not matching.ATTEMPT_NOTE.match(note)
-                ]
+                problems = [note for note in plan.entry.problems if not note.is_about_attempt]
             empty_job = template.model_copy(update={"student": student, "notes": problems})
             jobs += self._fill_jobs(empty_job, chapter_names, results)
             old = self.outcomes.get(student)
@@ -370,14 +369,14 @@ class Grading:
         student = plan.entry.student
         notes = [*plan.entry.notes, *self._explain_attempts(plan, to_grade)]
         if student in self.outcomes and plan.hand_in:  # older points would hide the problems
-            notes += [note for note in plan.entry.problems if not note.startswith("not handed in")]
+            notes += [note for note in plan.entry.problems if note.kind != "missing"]
         for note in notes:
-            if MOVED not in note:  # `save_downloads` has printed these
+            if note.kind != "moved":  # `save_downloads` has printed these
                 self._note(f"{student}: {note}")
         if not (plan.hand_in or student in self.outcomes):
             self._note(f"{student} handed in nothing")
 
-    def _explain_attempts(self, plan: StudentPlan, to_grade: list[str]) -> list[str]:
+    def _explain_attempts(self, plan: StudentPlan, to_grade: list[str]) -> list[Note]:
         """Say which of a student's files do not count, and which only because they came last."""
         student, notes = plan.entry.student, []
         counting = self.record.find_counting_attempts(student)
@@ -389,9 +388,9 @@ class Grading:
                 if attempt.aside and not self.request.week:
                     why = f"was left out by an earlier halab; --only {chapter[:2]} accepts it"
                 if why:
-                    notes.append(f"{attempt.place} {why}")
+                    notes.append(Note(f"{attempt.place} {why}"))
             if notebook.withheld and is_counted and chapter in to_grade:
-                notes.append(f"{chapter}: {notebook.withheld}")
+                notes.append(Note.about(chapter, notebook.withheld))
         return notes
 
     # -- the labs, and the end ---------------------------------------------------------------------

@@ -5,7 +5,7 @@ import json
 from functools import cache
 from importlib.metadata import version
 
-from pydantic import BaseModel
+from pydantic import BaseModel, TypeAdapter, computed_field, model_validator
 
 from halab.core.settings import load
 from halab.course.variant import Variant
@@ -13,8 +13,27 @@ from halab.grading.report import Chapter, Report
 from halabctl import course_digest
 from halabctl.classroom.graders.failed_cells import FailedCell
 from halabctl.classroom.hand_ins.copies import Copy
+from halabctl.classroom.notes import Kind, Note
+from halabctl.migrations import notes as old_notes
 from halabctl.root_side.broker.snapshot_cache import IRRELEVANT_SETTINGS
 from halabctl.root_side.images.root_file_system import Image
+
+_SENTENCES, _NOTE_FIELDS = TypeAdapter(list[str]), TypeAdapter(list[tuple[str, Kind]])
+
+
+def _join_notes_and_fields(data: object) -> object:
+    """Return the data of a stored job or outcome, with a `Note` for each sentence in `notes`."""
+    if not (isinstance(data, dict) and data.get("notes")):
+        return data
+    sentences = _SENTENCES.validate_python(data["notes"])
+    fields = _NOTE_FIELDS.validate_python(data.get("note_fields", []))
+    if len(fields) == len(sentences):
+        notes = [Note(text, *pair) for text, pair in zip(sentences, fields, strict=True)]
+    elif all(isinstance(note, Note) for note in data["notes"]):  # not stored, but made just now
+        return data
+    else:
+        notes = [old_notes.add_fields(text) for text in sentences]
+    return data | {"notes": notes}
 
 
 class WorkId(BaseModel):
@@ -64,7 +83,7 @@ class Job(BaseModel):
     student: str
     notebooks: dict[str, str]
     checks: dict[str, str] = {}
-    notes: list[str] = []
+    notes: list[Note] = []
     course: str = ""
     variant: Variant = Variant()
     conditions: str = ""
@@ -74,6 +93,14 @@ class Job(BaseModel):
     upload: str = ""
     withheld: str = ""
     passed: dict[str, str] = {}
+
+    @computed_field  # type: ignore[prop-decorator]
+    @property
+    def note_fields(self) -> list[tuple[str, Kind]]:
+        """The chapter and the kind of each note, which the JSON has beside the sentences."""
+        return [(note.chapter, note.kind) for note in self.notes]
+
+    _read_notes = model_validator(mode="before")(_join_notes_and_fields)
 
     def make_part(self, chapter: str, work: str = "") -> Part:
         """Return the record of a chapter as this job would grade it."""
@@ -90,7 +117,7 @@ class Job(BaseModel):
     @property
     def digest(self) -> str:
         """A hash of the student's work, and of all else that decides the grade."""
-        text = f"{_read_version()} {self.model_dump_json(exclude={'attempts'})}"
+        text = f"{_read_version()} {self.model_dump_json(exclude={'attempts', 'note_fields'})}"
         return hashlib.sha256(text.encode()).hexdigest()
 
 
@@ -100,11 +127,19 @@ class Outcome(BaseModel):
     student: str
     digest: str
     report: Report | None = None
-    notes: list[str] = []
+    notes: list[Note] = []
     error: str = ""
     seconds: float = 0
     #: Chapter -> its record, in the results of a class (`halabctl.classroom.records.term_results`).
     parts: dict[str, Part] = {}
+
+    @computed_field  # type: ignore[prop-decorator]
+    @property
+    def note_fields(self) -> list[tuple[str, Kind]]:
+        """The chapter and the kind of each note, which the JSON has beside the sentences."""
+        return [(note.chapter, note.kind) for note in self.notes]
+
+    _read_notes = model_validator(mode="before")(_join_notes_and_fields)
 
     @property
     def has_evidence(self) -> bool:
@@ -162,10 +197,10 @@ def make_empty_job(checks: dict[str, str]) -> Job:
     )
 
 
-def describe_foreign_edition(chapter: str, variant: Variant, edition: Variant | None) -> list[str]:
+def describe_foreign_edition(chapter: str, variant: Variant, edition: Variant | None) -> list[Note]:
     """Return a note if a notebook is neither from the student's `edition` nor the plain one."""
     if edition and variant not in (edition, Variant(node_name=edition.node_name), Variant()):
-        return [f"{chapter} was made for another student's cluster"]
+        return [Note.about(chapter, "was made for another student's cluster", separator=" ")]
     return []
 
 

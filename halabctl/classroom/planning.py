@@ -12,6 +12,7 @@ from halabctl.classroom.graders.pool import Graded
 from halabctl.classroom.graders.required_exercises import find_required
 from halabctl.classroom.hand_ins import copies, intake
 from halabctl.classroom.job import Job, Outcome, Part, WorkId
+from halabctl.classroom.notes import Note
 from halabctl.classroom.records import term_results
 from halabctl.classroom.records.counting import Attempt
 from halabctl.classroom.records.results import Results
@@ -91,7 +92,7 @@ def make_jobs(
     for chapter, attempt in sorted(attempts.items()):
         if data := intake.read_notebook(results, attempt):
             copy, variant = copies.make_copy(data), attempt.variant
-            notes = [f"{chapter}: {note}" for note in copy.notes] + attempt.problems
+            notes = [Note.about(chapter, words) for words in copy.notes] + attempt.problems
         else:  # then only the evidence of its last grading has the notebook
             part = outcome.parts.get(chapter) if outcome else None
             evidence = term_results.unpack_evidence(results.evidence(empty_job.student))
@@ -101,7 +102,7 @@ def make_jobs(
                 message = f"the results lack the notebook of {chapter}"
                 raise LabError(message, fix="name its download")
             copy, variant = copies.make_copy_from_results(text, chapter, part.variant), part.variant
-            notes = [note for note in old_job.notes if note.startswith(chapter)]
+            notes = [note for note in old_job.notes if note.chapter == chapter]
         job = jobs.setdefault(variant.toml + copy.withheld, empty_job.model_copy(deep=True))
         job.variant, job.withheld = variant, copy.withheld
         job.notes = notes + job.notes
@@ -137,7 +138,8 @@ def spread_to_members(results: Iterable[Graded], teams: dict[str, list[Job]]) ->
             )
             for cell in part.failed_cells:
                 if cell.timed_out:
-                    lab_notes.append(f"{name}: {cell.name} did not end, so halab had to stop it")
+                    words = f"{cell.name} did not end, so halab had to stop it"
+                    lab_notes.append(Note.about(name, words))
         for job in team:
             update = {"student": job.student, "notes": [*job.notes, *lab_notes], "parts": parts}
             yield Graded(outcome.model_copy(update=update), evidence)

@@ -21,7 +21,6 @@ from halab.course import exercises
 from halab.grading.report import Chapter, Check
 from halab.host.broker import Client, read_answer
 from halab.lab.lab import get_current_lab
-from halabctl.classroom.graders.failed_cells import NOTEBOOK_OUT_OF_TIME
 from halabctl.classroom.job import Outcome
 from halabctl.cli.preview import mask_control_characters
 from halabctl.editions import maximum_points
@@ -118,14 +117,15 @@ def compare_with_first_page(
         replayed_score = f"{replayed_grade.points:g} of {maximum:g}" if is_tested else "untested"
         table.append(f"{name:<{width}}{shown_score:<14}{replayed_score}")
         is_endless = bool(part and any(cell.timed_out for cell in part.failed_cells))
-        is_endless |= f"{name}: {NOTEBOOK_OUT_OF_TIME}" in outcome.notes
+        notes = [note for note in outcome.notes if note.chapter == name]
+        is_endless |= any(note.kind == "out of time" for note in notes)
         has_endless_cell |= is_endless
         if is_tested and (
             is_endless or replayed_grade.exit_code or (shown_grade and shown_grade.exit_code)
         ):
             remarks += _describe_differences(shown_grade or Chapter(name=name), replayed_grade)
             remarks += _explain_credit(replayed_grade)
-            remarks += [note for note in outcome.notes if note.startswith(name)]
+            remarks += notes
             remarks += describe_failed_cells(outcome, name)
     if has_untested_chapter:
         reason = outcome.error or "; ".join(outcome.notes)

@@ -14,7 +14,7 @@ from halab.core.files import write_bytes
 from halab.lab.lab import get_current_lab
 from halabctl import chapter_choice
 lazy from halab.course import chapters
-lazy from halabctl.classroom.hand_ins import archives, choosing, copies, missing_files
+lazy from halabctl.classroom.hand_ins import archives, choosing, missing_files
 lazy from halabctl.classroom.hand_ins.hand_in import HandIn, HandInFile
 lazy from halabctl.classroom.records import results
 lazy from halabctl.classroom.records.results import Results
@@ -141,9 +141,9 @@ def _choose_notebooks(
     # A backup must not stand in for the chapter's own file.
     needed = tuple(f"{name}.ipynb" if name in begun else name for name in chosen)
     for note in choice.problems:
-        if note.startswith(needed) and (copies.UNREADABLE in note or copies.TOO_LONG in note):
+        if choice.unreadable.get(note, "").startswith(needed):
             raise UsageError(note, fix="repair the file, or leave its chapter out with --chapters")
-        if not (takes_all and note.startswith("not handed in")):  # an edition may lack chapters
+        if not (takes_all and note.kind == "missing"):  # an edition may lack chapters
             click.echo(f"note: {note}")
     if not begun:
         fix = "save your notebooks, or name their folder"

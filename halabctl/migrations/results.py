@@ -4,8 +4,9 @@ Their outcomes have no `parts`, and their record of the class has no `version`.
 """
 
 from halabctl.classroom.hand_ins.layouts import parse_worksheet_time
-from halabctl.classroom.hand_ins.matching import ATTEMPT_NOTE, Entry
+from halabctl.classroom.hand_ins.matching import Entry
 from halabctl.classroom.job import Outcome, Part
+from halabctl.classroom.notes import Note
 from halabctl.classroom.records import saving, term_results
 from halabctl.classroom.records.class_record import ClassRecord
 from halabctl.classroom.records.counting import Attempt
@@ -102,6 +103,6 @@ def convert_attempts(old: list[Attempt], chapter: str, entry: Entry | None) -> l
     return list(by_work.values())
 
 
-def _select_notes(chapter: str, notes: list[str]) -> list[str]:
+def _select_notes(chapter: str, notes: list[Note]) -> list[Note]:
     """Return the notes that are about the attempt at this chapter."""
-    return [note for note in notes if note.startswith(chapter) and ATTEMPT_NOTE.match(note)]
+    return [note for note in notes if note.chapter == chapter and note.is_about_attempt]

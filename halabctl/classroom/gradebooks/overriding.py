@@ -1,6 +1,7 @@
 """A student's grade: the points of the checks, and the teacher's overrides from `overrides.csv`."""
 
 import math
+import re
 from collections import defaultdict
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
@@ -12,6 +13,7 @@ from halabctl.classroom.hand_ins import spreadsheet
 from halabctl.classroom.hand_ins.matching import Entry
 from halabctl.classroom.hand_ins.names import normalize
 from halabctl.classroom.job import Outcome
+from halabctl.classroom.notes import Note
 from halabctl.classroom.records import term_results
 from halabctl.classroom.records.counting import Attempt, find_counting
 
@@ -19,7 +21,9 @@ COLUMNS = ("id", "chapter", "points", "comment")
 FIX = f"write the columns {', '.join(COLUMNS)}; without a chapter, the points are the total"
 #: An override may give so many times the points that there are. More is a slip of the hand.
 _BONUS = 2
-_MISSING = "not handed in: "
+_SET_TO, _TOTAL = "set to", "total"
+#: Matches the text of an override with points, which is all that a platform's export keeps of it.
+OVERRIDE_TEXT = re.compile(rf"(\d\d-[\w-]+|{_TOTAL}) {_SET_TO} \d")
 
 
 @dataclass(frozen=True)
@@ -32,7 +36,7 @@ class Override:
     comment: str
 
     def __str__(self) -> str:
-        what = "" if self.points is None else f"{self.chapter or 'total'} set to {self.points:g}"
+        what = "" if self.points is None else f"{self.chapter or _TOTAL} {_SET_TO} {self.points:g}"
         return ": ".join(filter(None, [what, self.comment]))
 
 
@@ -59,7 +63,7 @@ class Grade:
                 name: exercises for name, exercises in self.entry.unanswered.items() if name in week
             },
             "problems": [
-                note for note in self.entry.problems if not note.startswith(tuple(other_chapters))
+                note for note in self.entry.problems if note.chapter not in other_chapters
             ],
         }
         return replace(
@@ -115,21 +119,21 @@ class Grade:
         return "; ".join(filter(None, [*errors, *self.override_errors]))
 
     @property
-    def problems(self) -> list[str]:
+    def problems(self) -> list[Note]:
         """The notes that the student may read, about all downloads."""
         notes = self.outcome.notes
         if self.entry.sources:  # then the entry has the general notes, from the last download
-            notes = [note for note in notes if term_results.is_about_a_chapter(note)]
+            notes = [note for note in notes if note.chapter]
         notes = list(dict.fromkeys([*notes, *self.entry.problems]))
         if not (self.entry.due and self.entry.sources):
             return notes
         handed_in = {*self.entry.files, *self.outcome.parts}
-        missing = [name[:2] for name in self.entry.due if name not in handed_in]
-        notes = [note for note in notes if not note.startswith(_MISSING)]
-        return [*notes, _MISSING + ", ".join(missing)] if missing else notes
+        missing = [name for name in self.entry.due if name not in handed_in]
+        notes = [note for note in notes if note.kind != "missing"]
+        return [*notes, Note.for_missing_chapters(missing)] if missing else notes
 
     @property
-    def notes(self) -> list[str]:
+    def notes(self) -> list[Note]:
         """All notes, each once."""
         return list(dict.fromkeys([*self.entry.notes, *self.problems]))
 

@@ -22,7 +22,7 @@ from halab.core.errors import UsageError, make_unknown_name_error
 from halab.grading.export import into_gradebook
 from halab.grading.report import CREDIT
 from halabctl.checker.export import as_sheet, escape_formulas, format_csv_line
-from halabctl.classroom.gradebooks.overriding import Grade
+from halabctl.classroom.gradebooks.overriding import OVERRIDE_TEXT, Grade
 from halabctl.classroom.hand_ins.names import normalize, split_words
 from halabctl.classroom.hand_ins.roster_file import Student
 from halabctl.classroom.hand_ins.spreadsheet import Sheet
@@ -34,8 +34,6 @@ MAX_GRADE_TITLES = ("maximumgrade", "bestwertung", "notemaximale", "calificacion
 COMMENT_TITLES = ("feedbackcomments", "feedbackalskommentar", "feedbackparcommentaires")
 #: Canvas writes an assignment as `Title (id)`, and makes a new one for any other title.
 ASSIGNMENT, NEW_ASSIGNMENT = re.compile(r"(.+) \(\d+\)"), "HA workbook"
-#: How a comment begins that halab has written for an override.
-_OURS = re.compile(r"(\d\d-[\w-]+|total) set to \d")
 #: What Canvas exports besides grades: nothing, "excused", and "not assigned to this student".
 _MARKS = ("", "EX", "N/A")
 
@@ -257,7 +255,7 @@ def _update_comment(comment: str, overrides: str) -> str:
     """Replace halab's lines about overrides in a feedback comment, and keep the teacher's."""
     if overrides and overrides in comment:
         return comment
-    lines = [line for line in comment.split("<br>") if not _OURS.match(line)]
+    lines = [line for line in comment.split("<br>") if not OVERRIDE_TEXT.match(line)]
     if not any(lines):
         return overrides
     return "<br>".join([*lines, overrides] if overrides else lines)

@@ -33,6 +33,7 @@ from halabctl.classroom.graders.grading_lab import (
     GradingLab,
 )
 from halabctl.classroom.job import Job, Outcome
+from halabctl.classroom.notes import Note
 
 #: The check that the nodes have started. In this chapter, the student's notebook starts them.
 RUNNING = "01-environment/running"
@@ -95,7 +96,7 @@ def _grade_chapters(lab: GradingLab, job: Job, outcome: Outcome) -> None:
         if verdicts and verdicts.is_full:
             passed[chapter] = job.notebooks[chapter]
         if verdicts and (note := pending_second_pass.carry_forward(verdicts)):
-            outcome.notes.append(f"{chapter}: {note}")
+            outcome.notes.append(Note.about(chapter, note))
 
 
 def _check_chapter(
@@ -106,14 +107,14 @@ def _check_chapter(
     Returns them, or None if the student's work prevents a grade. Raises LabError.
     """
     if lab.timed_out:
-        outcome.notes.append(f"{chapter}: {NOTEBOOK_OUT_OF_TIME}")
+        outcome.notes.append(Note.about(chapter, NOTEBOOK_OUT_OF_TIME, "out of time"))
     try:
         report = lab.grade(chapter, held_back, lab.folder)
     except StudentError as error:
-        outcome.notes.append(f"{chapter} has no points: {error}")
+        outcome.notes.append(Note.about(chapter, f"has no points: {error}", separator=" "))
         return None
     if lab.host.settings.capabilities.boots_kernel:
-        outcome.notes.append(f"{chapter}: {_NOT_COMPARED}")
+        outcome.notes.append(Note.about(chapter, _NOT_COMPARED))
     elif changed := lab.find_changed_programs():
         outcome.error = f"{chapter}: the student changed Debian's {', '.join(changed[:5])}"
         outcome.report = None

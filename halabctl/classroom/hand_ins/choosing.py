@@ -26,6 +26,7 @@ from halab.course import chapters, exercises
 from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import copies, copying
 from halabctl.classroom.hand_ins.hand_in import HandIn, HandInFile
+from halabctl.classroom.notes import Note
 from halabctl.classroom.records.counting import Attempt, find_counting, is_earlier
 from halabctl.editions import answered_cells, cell_matching
 from halabctl.editions.submission import HELPER, MANIFEST, UNGRADED
@@ -101,15 +102,17 @@ class Choice:
     """The notebooks that one student has handed in.
 
     `candidates` has one notebook for each chapter in each upload. `chosen` has each due chapter ->
-    the candidate that counts. `notes` say what was missing or refused.
+    the candidate that counts. `notes` say what was missing or refused. `unreadable` has each of
+    them that is about a damaged or oversized notebook -> the name of its file.
     """
 
     candidates: list[Candidate] = field(default_factory=list)
     chosen: dict[str, Candidate] = field(default_factory=dict)
-    notes: list[str] = field(default_factory=list)
+    notes: list[Note] = field(default_factory=list)
+    unreadable: dict[Note, str] = field(default_factory=dict)
 
     @property
-    def problems(self) -> list[str]:
+    def problems(self) -> list[Note]:
         """The notes about the notebooks that count, and then the others."""
         attempts = [candidate.attempt for candidate in self.chosen.values()]
         return [note for attempt in attempts for note in attempt.problems] + self.notes
@@ -142,7 +145,10 @@ def choose(
                 summary
             )
         except StudentError as error:
-            choice.notes.append(f"{file.place.name} was refused: {error}")
+            note = Note.for_refused_file(file.place.name, str(error))
+            choice.notes.append(note)
+            if isinstance(error, copies.UnreadableNotebook):
+                choice.unreadable[note] = file.place.name
     best_copies = [
         _choose_best_copy(summaries, packing_times) for summaries in copies_by_upload.values()
     ]
@@ -165,26 +171,25 @@ def choose(
         if chapter in due:
             choice.chosen[chapter] = chosen
     if len(notebooks) > MOST_NOTEBOOKS:
-        choice.notes.append(f"halab read only {MOST_NOTEBOOKS} of {len(notebooks)} notebooks")
-    if missing := [chapter[:2] for chapter in due if chapter not in choice.chosen]:
+        choice.notes.append(Note(f"halab read only {MOST_NOTEBOOKS} of {len(notebooks)} notebooks"))
+    if missing := [chapter for chapter in due if chapter not in choice.chosen]:
         # A few other files may be the missing work. Many are rather a whole checkout.
         other_files = [file.place.name for file in hand_in.others if not _is_added_file(file)]
         if other_files and (not notebooks or len(other_files) < 5):
-            choice.notes.append(f"no notebook, zip or tar file: {', '.join(other_files[:5])}")
-        choice.notes.append(f"not handed in: {', '.join(missing)}")
+            choice.notes.append(Note(f"no notebook, zip or tar file: {', '.join(other_files[:5])}"))
+        choice.notes.append(Note.for_missing_chapters(missing))
     return choice
 
 
-def _describe_better_backup(summary: NotebookSummary) -> list[str]:
+def _describe_better_backup(summary: NotebookSummary) -> list[Note]:
     """Return a note if Jupyter's backup of a notebook has more answers than the notebook."""
     name = f"{summary.file.place.stem}-checkpoint.ipynb"
     for file in summary.file.checkpoints:
         with suppress(StudentError):
             if file.place.name == name and summarize(file).answered > summary.answered:
                 where = f"{file.place.parent.name}/{name}"
-                return [
-                    f"{summary.chapter}: {where} has more answers, but is only Jupyter's backup"
-                ]
+                words = f"{where} has more answers, but is only Jupyter's backup"
+                return [Note.about(summary.chapter, words)]
     return []
 
 
@@ -202,19 +207,20 @@ def _make_attempt(summary: NotebookSummary, packing_times: dict[PurePosixPath, s
         variant=summary.variant,
         unanswered=list(summary.unanswered),
         problems=[
-            f"{summary.chapter}: the code in the locked cell {id} {why}" for id in summary.left_out
+            Note.about(summary.chapter, f"the code in the locked cell {id} {why}")
+            for id in summary.left_out
         ],
     )
 
 
 def _explain_ignored(
     other: NotebookSummary, chosen: Candidate, packing_times: dict[PurePosixPath, str]
-) -> str:
+) -> Note:
     """Say why another answered copy of a chapter does not count."""
     is_older = is_earlier(_make_attempt(other, packing_times), chosen.attempt)
     what = "an earlier attempt" if is_older else "a second copy"
     what += " with more answers" if other.answered > chosen.summary.answered else ""
-    return f"{other.chapter}: {other.file.place} is {what}, and was ignored"
+    return Note.about(other.chapter, f"{other.file.place} is {what}, and was ignored")
 
 
 def _choose_best_copy(

@@ -42,6 +42,8 @@ from halabctl.editions.cell_matching import (
 from halabctl.editions.merging import Stamp, is_unchanged, merge
 from halabctl.migrations import notebooks
 
+#: How the reason begins why halab withholds a grade. The results keep only its text.
+NO_GRADE = "no grade"
 UNREADABLE = "Jupyter cannot open the file as a notebook"
 #: The most lines that a notebook may have.
 #: A line or a value of JSON costs about 100 bytes of memory, however short it is in the file.
@@ -55,6 +57,10 @@ _PARAMETERS = re.compile(
     r'# Parameters(\n(engine = ".*"|nodes = \d+))+\s*'
     r'|# Parameters(?=(\n.*)*\nlab_name = ")(\n\w+ = .*+)+\s*'
 )
+
+
+class UnreadableNotebook(StudentError):
+    """A file is damaged or too long, so halab cannot read it as a notebook."""
 
 
 @dataclass(frozen=True)
@@ -141,7 +147,7 @@ def upgrade_old_edition(handed_in: NotebookNode, chapter: str, variant: Variant)
     if any(edition_code[name] != todays_code.get(name) for name in unclear_ids):
         merged.problems.append("its cells have lost their ids")
     if merged.problems:
-        why = f"no grade for this copy of an older edition, because {'; '.join(merged.problems)}"
+        why = f"{NO_GRADE} for this copy of an older edition, because {'; '.join(merged.problems)}"
         return replace(unchanged, withheld=f"{why}; halab {notebooks.GRADER} can grade it")
     removed_note = f"the removed cells {', '.join(merged.left)} did not run; they give no points"
     return Copy(chapter, variant, merged.notebook, (removed_note,) if merged.left else ())
@@ -269,7 +275,7 @@ def _is_injected(cell: NotebookNode) -> bool:
 def parse_notebook(data: bytes) -> NotebookNode:
     """Parse a notebook of any version of the format, as the newest one."""
     if _has_too_many_values(data):
-        raise StudentError(TOO_LONG)
+        raise UnreadableNotebook(TOO_LONG)
     try:
         # Without validation: it takes ten times as long, and nbformat only logs what it finds.
         notebook = nbformat.convert(nbformat.reader.reads(_decode(data)), 4)
@@ -285,9 +291,9 @@ def parse_notebook(data: bytes) -> NotebookNode:
         if conflict := re.search(rb"(?m)^<{7} ", data):
             line = data.count(b"\n", 0, conflict.start()) + 1
             why = f"line {line} begins a Git merge conflict; keep one side, and remove the marks"
-        raise StudentError(f"{UNREADABLE} ({why})") from None
+        raise UnreadableNotebook(f"{UNREADABLE} ({why})") from None
     if sum(cell.source.count("\n") for cell in notebook.cells) > _MOST_LINES:
-        raise StudentError(TOO_LONG)  # some editors write a cell as one string
+        raise UnreadableNotebook(TOO_LONG)  # some editors write a cell as one string
     return notebook
 
 

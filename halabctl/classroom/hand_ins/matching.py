@@ -15,13 +15,12 @@ from halabctl.classroom.hand_ins.hand_in import HandIn
 from halabctl.classroom.hand_ins.layouts import Sender, parse_worksheet_time
 from halabctl.classroom.hand_ins.roster_file import Student
 from halabctl.classroom.hand_ins.student_index import TRAILING_NUMBER, StudentIndex, is_canvas_group
+from halabctl.classroom.notes import Note
 from halabctl.classroom.records.counting import Attempt
 
-NOTHING = "handed in nothing"
+NOTHING = Note("handed in nothing")
 #: Digits of the longest student number.
 LONGEST_NUMBER = 12
-#: A note about one attempt begins with its chapter, such as `04-fencing: `.
-ATTEMPT_NOTE = re.compile(r"\d\d-[\w-]+[: ]")
 
 
 class Entry(BaseModel):
@@ -54,8 +53,8 @@ class Entry(BaseModel):
     due: list[str] = []
     files: dict[str, str] = {}
     unanswered: dict[str, list[str]] = {}
-    problems: list[str] = []
-    notes: list[str] = []
+    problems: list[Note] = []
+    notes: list[Note] = []
 
     @property
     def when(self) -> str:
@@ -69,8 +68,8 @@ class Entry(BaseModel):
 
     def copy_with_attempts(self, attempts: Mapping[str, Attempt]) -> Entry:
         """Return a copy with the files, notes and time of these attempts: chapter -> attempt."""
-        notes = [note for note in self.notes if not ATTEMPT_NOTE.match(note)]
-        general_problems = [note for note in self.problems if not ATTEMPT_NOTE.match(note)]
+        notes = [note for note in self.notes if not note.is_about_attempt]
+        general_problems = [note for note in self.problems if not note.is_about_attempt]
         files, unanswered, problems = {}, {}, []
         for chapter, attempt in attempts.items():
             files[chapter] = attempt.place
@@ -224,7 +223,7 @@ def apply_roster(entries: list[Entry], students: list[Student]) -> list[Entry]:
             "student": entry.student if student.platform and entry.logins else student.id,
             "name": student.name or entry.name,
             "logins": list(dict.fromkeys([*student.logins, *entry.logins])),
-            "notes": [note for note in entry.notes if "students on the roster" not in note],
+            "notes": [note for note in entry.notes if note.kind != "unmatched"],
         }
         new_entries.append(entry.model_copy(update=update))
     return new_entries
@@ -245,18 +244,18 @@ def _find_on_roster(entry: Entry, index: StudentIndex) -> set[str]:
     return ids
 
 
-def _describe_renumbered(hand_ins: list[HandIn]) -> dict[str, str]:
+def _describe_renumbered(hand_ins: list[HandIn]) -> dict[str, Note]:
     """Return name -> a note, for each person with different numbers in Moodle's downloads."""
     by_name = defaultdict(list)
     for hand_in in hand_ins:
         if (sender := hand_in.files[0].sender) and sender.platform == "Moodle":
             by_name[sender.name].append((hand_in.student, sender.above))
-    notes: dict[str, str] = {}
+    notes: dict[str, Note] = {}
     for rows in by_name.values():
         if len({above for _, above in rows}) > 1:
             names = [name for name, _ in rows]
             note = f"{' and '.join(names)} may be one person; if so, {roster.ONE_BY_ONE}"
-            notes |= dict.fromkeys(names, note)
+            notes |= dict.fromkeys(names, Note(note))
     return notes
 
 
@@ -302,7 +301,7 @@ def _find_teams(hand_ins: list[HandIn], on_roster: dict[str, Student]) -> dict[s
     return teams
 
 
-def _make_entry(hand_in: HandIn, student: Student | None, problems: list[str]) -> Entry:
+def _make_entry(hand_in: HandIn, student: Student | None, problems: list[Note]) -> Entry:
     """Make an entry from a student's line in the roster, and from the newest upload's sender."""
     student = student or Student(hand_in.student, frozenset())
     senders = [file.sender for file in hand_in.files if file.sender]

@@ -18,6 +18,7 @@ from halabctl.classroom.hand_ins.hand_in import NOTEBOOK_ENDING, HandIn
 from halabctl.classroom.hand_ins.layouts import Sender
 from halabctl.classroom.hand_ins.roster_file import Student
 from halabctl.classroom.hand_ins.student_index import Depth, StudentIndex
+from halabctl.classroom.notes import UNMATCHED, Note
 from halabctl.editions.submission import MANIFEST
 
 ONE_BY_ONE = "grade each download with its own worksheet as --roster"
@@ -73,7 +74,7 @@ def drop_footers(
     return students + [replace(footers[id], is_footer=False) for id in footers if id in senders]
 
 
-def find_conflicts(hand_ins: list[HandIn], students: list[Student]) -> dict[str, list[str]]:
+def find_conflicts(hand_ins: list[HandIn], students: list[Student]) -> dict[str, list[Note]]:
     """Return student -> a note for each upload that has this student's login, but fits others too.
 
     `hand_ins` have the ids that `identify` has given them.
@@ -88,10 +89,11 @@ def find_conflicts(hand_ins: list[HandIn], students: list[Student]) -> dict[str,
             fitting = index.find_by_name(login) | index.by_alias.get(login.casefold(), set())
             others = ", ".join(sorted(fitting - {hand_in.student}))
             if others and index.find_by_login(login) == {hand_in.student}:
-                notes[hand_in.student].append(
+                text = (
                     f"{login} counts for {hand_in.student}, whose line of the roster has exactly "
                     f"this value, but it also fits {others}"
                 )
+                notes[hand_in.student].append(Note(text))
     return dict(notes)
 
 
@@ -99,7 +101,7 @@ def identify(
     hand_ins: list[HandIn],
     students: list[Student],
     sources: Mapping[str, Collection[str]] | None = None,
-) -> tuple[list[HandIn], dict[str, str]]:
+) -> tuple[list[HandIn], dict[str, Note]]:
     """Give each hand-in the id of its student, and merge the hand-ins of the same student.
 
     Returns the hand-ins, and the doubts: the name of a hand-in -> why its student is uncertain.
@@ -117,11 +119,12 @@ def identify(
         label = portion.hand_in.student
         if why := mismatch or rivals.get(label):
             name = f"{label} (unclear)" if label in index.students else label
-            doubts[name] = why + _strip_platform_ids(portion.hand_in, index)
+            why += _strip_platform_ids(portion.hand_in, index)
+            doubts[name] = Note(why, kind="unmatched" if mismatch else "other")
         else:
             (name,) = portion.ids
             if portion.depth == Depth.INSIDE_UPLOAD and portion.hand_in.notebooks:
-                doubts[name] = f"{label} counts for {name} only by a name inside it"
+                doubts[name] = Note(f"{label} counts for {name} only by a name inside it")
         merged = identified.setdefault(name, HandIn(name))
         merged.notebooks += portion.hand_in.notebooks
         merged.others += portion.hand_in.others
@@ -157,14 +160,14 @@ def _explain_mismatches(portions: list[_Portion]) -> list[str]:
         label, ids = portion.hand_in.student, sorted(portion.ids)
         why = ""
         if not ids:
-            why = f"{label} matches no students on the roster"
+            why = f"{label} matches no {UNMATCHED}"
         elif len(ids) > 1:
-            why = f"{label} matches {len(ids)} students on the roster: {', '.join(ids)}"
+            why = f"{label} matches {len(ids)} {UNMATCHED}: {', '.join(ids)}"
         elif portion.depth > Depth.UPLOAD:
             # A name inside an upload neither splits it, nor competes with a student's own upload.
             has_own_upload = outermost.get(ids[0], portion.depth) < portion.depth
             if label in with_nameless_notebook or has_own_upload:
-                why = f"{label} matches no students on the roster"
+                why = f"{label} matches no {UNMATCHED}"
                 why += f"; only a name inside it fits {ids[0]}"
         reasons.append(why)
     return reasons

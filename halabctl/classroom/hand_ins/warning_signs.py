@@ -14,6 +14,7 @@ from dataclasses import replace
 from halab.course.variant import Variant
 from halabctl.classroom.hand_ins import choosing, copying
 from halabctl.classroom.hand_ins.choosing import Choice, NotebookSummary
+from halabctl.classroom.notes import Note
 
 
 def describe_origin(
@@ -22,7 +23,7 @@ def describe_origin(
     edition_owners: dict[str, set[str]],
     *,
     is_on_roster: bool,
-) -> list[str]:
+) -> list[Note]:
     """Return notes if a notebook is ours, is from another's edition, or lets halab do the work."""
     notes = ["is the course's own notebook, with our solutions"] if notebook.ours else []
     variant = notebook.variant
@@ -39,7 +40,7 @@ def describe_origin(
         notes.append(f"lets halab do the work: {', '.join(shortcuts)}")
     if allowed := [name for name in notebook.shortcuts if name in choosing.ALLOWED]:
         notes.append(f"calls {' and '.join(allowed)}, as the course suggests")
-    return [f"{notebook.chapter} {note}" for note in notes]
+    return [Note.about(notebook.chapter, note, separator=" ") for note in notes]
 
 
 def flag_equal_files(
@@ -57,7 +58,8 @@ def flag_equal_files(
                 continue
             if others := [sender for sender in senders[notebook.digest] if sender not in team]:
                 whose = ", ".join(others[:3]) + (" and others" if len(others) > 3 else "")
-                attempt.notes.append(f"{notebook.chapter} is the same file as that of {whose}")
+                words = f"is the same file as that of {whose}"
+                attempt.notes.append(Note.about(notebook.chapter, words, separator=" "))
 
 
 def flag_copying(
@@ -83,7 +85,7 @@ def flag_copying(
             notes = copying.describe_foreign_subnets(traces, teams[student], subnet_owners)
             if student in comment_notes[notebook.chapter]:
                 notes.append(comment_notes[notebook.chapter][student])
-            attempt.notes += [f"{notebook.chapter} {note}" for note in notes]
+            attempt.notes += [Note.about(notebook.chapter, note, separator=" ") for note in notes]
 
 
 def _find_subnet_owners(

@@ -10,11 +10,9 @@ from halab.core.files import get_calling_user
 from halab.core.records import read_record, write_record
 from halabctl.classroom.hand_ins.matching import Entry
 from halabctl.classroom.hand_ins.roster_file import Student
+from halabctl.classroom.notes import MOVED, Note
 from halabctl.classroom.records.counting import Attempt, find_counting
 from halabctl.classroom.records.term_results import merge_notes
-
-#: How the note begins that tells of an upload with a new owner.
-MOVED = "the name of an earlier upload now stands for"
 
 
 class ClassRecord(BaseModel):
@@ -116,7 +114,7 @@ class ClassRecord(BaseModel):
                 new_entries[id] = old
             if successors and id not in replaced:
                 note = f"{MOVED} {', '.join(successors)}; to correct its owner, name it again"
-                new_entries[id].notes.append(note)
+                new_entries[id].notes.append(Note(note, kind="moved"))
         self.entries, self.replaced = list(new_entries.values()), sorted(replaced - handed_in)
         return renamed
 

@@ -6,6 +6,7 @@ A list of attempts is in the order in which halab first saw them.
 from pydantic import BaseModel
 
 from halab.course.variant import Variant
+from halabctl.classroom.notes import Note
 
 NO_TIME = "no time tells their order"
 
@@ -49,8 +50,8 @@ class Attempt(BaseModel):
     submitted: str = ""
     late: bool = False
     unanswered: list[str] = []
-    problems: list[str] = []
-    notes: list[str] = []
+    problems: list[Note] = []
+    notes: list[Note] = []
 
     @property
     def standing(self) -> tuple[bool, ...]:

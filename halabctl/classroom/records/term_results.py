@@ -7,11 +7,12 @@ An outcome has a `Part` for each chapter, which says what work was graded, and w
 import io
 import lzma
 import tarfile
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from pathlib import Path, PurePosixPath
 
 from halab.grading.report import Report
 from halabctl.classroom.job import Job, Outcome, Part
+from halabctl.classroom.notes import Note
 
 OUTDATED = "these points are from an earlier grading, because the last one did not finish"
 JOB, OUTCOME = "./job.json", "./outcome.json"
@@ -31,7 +32,9 @@ def merge_outcomes(old: Outcome | None, new: Outcome) -> Outcome:
     parts = dict(sorted((old.parts | new.parts).items()))
     if lab_failed:
         notes += [
-            f"{chapter.name}: {OUTDATED}" for chapter in old.chapters if chapter.name in new.parts
+            Note.about(chapter.name, OUTDATED)
+            for chapter in old.chapters
+            if chapter.name in new.parts
         ]
         for name, part in old.parts.items():
             if part.work == parts[name].work and not part.error:  # its grade still holds
@@ -104,16 +107,10 @@ def _merge_reports(
     return newest.model_copy(update={"chapters": chapters})
 
 
-def merge_notes(old: list[str], new: list[str], replaced: Iterable[str]) -> list[str]:
+def merge_notes(old: list[Note], new: list[Note], replaced: Collection[str]) -> list[Note]:
     """Return the new notes, after the old ones about chapters that are not `replaced`."""
-    remaining = [note for note in old if is_about_a_chapter(note)]
-    remaining = [note for note in remaining if not note.startswith(tuple(replaced))]
+    remaining = [note for note in old if note.chapter and note.chapter not in replaced]
     return list(dict.fromkeys([*remaining, *new]))
-
-
-def is_about_a_chapter(note: str) -> bool:
-    """Tell whether a note begins like "04-". Any other holds only until the next download."""
-    return note[:2].isdigit() and note[2:3] == "-"
 
 
 # -- evidence --------------------------------------------------------------------------------------

@@ -1,0 +1,94 @@
+"""A note about a student's hand-in or its grading: a sentence for people, with fields for halab.
+
+Jobs and outcomes store the fields beside the sentences. `class.json` has only the sentences, so
+`Note.from_text` finds their fields again, by the constants from which they were written.
+"""
+
+import re
+from collections.abc import Callable
+from typing import Literal
+
+from pydantic_core import CoreSchema, core_schema
+
+from halab.course import chapters
+
+#: "refused": halab cannot use a file. "missing": chapters were not handed in. "moved": an earlier
+#: upload has a new owner. "unmatched": an upload fits no single student on the roster.
+#: "out of time": the cells of a notebook together took too long.
+type Kind = Literal["refused", "missing", "moved", "unmatched", "out of time", "other"]
+
+#: The words by which a sentence in `class.json` shows its kind. Earlier releases have stored them,
+#: so new words need a migration.
+REFUSED = " was refused: "
+MISSING = "not handed in: "
+MOVED = "the name of an earlier upload now stands for"
+UNMATCHED = "students on the roster"
+#: How `Note.about` begins a sentence. The group is the chapter.
+_CHAPTER = re.compile(r"(\d\d-[\w-]+)[: ]")
+
+
+class Note(str):
+    """The sentence of a note, with its fields.
+
+    A note with a `chapter` holds until that chapter is handed in again. Any other holds only until
+    the next download.
+
+    >>> note = Note.about("04-virtual-ip", "a cell did not end")
+    >>> note, note.chapter
+    ('04-virtual-ip: a cell did not end', '04-virtual-ip')
+    """
+
+    chapter: str
+    kind: Kind
+
+    def __new__(cls, text: str, chapter: str = "", kind: Kind = "other") -> Note:
+        note = super().__new__(cls, text)
+        note.chapter, note.kind = chapter, kind
+        return note
+
+    @classmethod
+    def about(
+        cls, chapter: str, words: str, kind: Kind = "other", separator: Literal[": ", " "] = ": "
+    ) -> Note:
+        """Return a note about the attempt at a chapter, which begins with that chapter's name."""
+        return cls(f"{chapter}{separator}{words}", chapter, kind)
+
+    @classmethod
+    def for_refused_file(cls, file_name: str, reason: str) -> Note:
+        """Return the note about a file that halab cannot use. Only its name tells its chapter."""
+        chapter = next((name for name in chapters.names() if file_name.startswith(name)), "")
+        return cls(f"{file_name}{REFUSED}{reason}", chapter, "refused")
+
+    @classmethod
+    def for_missing_chapters(cls, names: list[str]) -> Note:
+        """Return the note that these chapters were not handed in."""
+        return cls(MISSING + ", ".join(name[:2] for name in names), kind="missing")
+
+    @classmethod
+    def from_text(cls, text: str) -> Note:
+        """Return the note for a sentence of `class.json`."""
+        if REFUSED in text:
+            file_name, _, reason = text.partition(REFUSED)
+            return cls.for_refused_file(file_name, reason)
+        if text.startswith(MISSING):
+            return cls(text, kind="missing")
+        if text.startswith(MOVED):
+            return cls(text, kind="moved")
+        if UNMATCHED in text:
+            return cls(text, kind="unmatched")
+        beginning = _CHAPTER.match(text)
+        return cls(text, beginning[1] if beginning else "")
+
+    @property
+    def is_about_attempt(self) -> bool:
+        """True if the note is about a notebook that halab has accepted for a chapter."""
+        return bool(self.chapter) and self.kind != "refused"
+
+    @classmethod
+    def __get_pydantic_core_schema__(cls, source: object, handler: object) -> CoreSchema:
+        """Let pydantic write a note as its sentence, and read a sentence as a note."""
+
+        def validate(value: object, validate_text: Callable[[object], str]) -> Note:
+            return value if isinstance(value, Note) else cls.from_text(validate_text(value))
+
+        return core_schema.no_info_wrap_validator_function(validate, core_schema.str_schema())
