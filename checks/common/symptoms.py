@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element, Status
+from halab.core.command import ENDED_BY_TIMEOUT
 from halab.core.errors import HalabError, StudentError
 from halab.drills.units import DownUnit
 from halab.grading.expect import Finding, describe, listed
@@ -24,8 +25,6 @@ from .problem import Problem, get_advice
 SHOW_STATUS = "crm_mon -1rf"
 #: The roles of a resource that runs. Pacemaker 2.1 may still use the last two.
 RUNNING = ("Started", "Promoted", "Unpromoted", "Master", "Slave")
-#: What `agents.try_apache` says when timeout(1) has ended the agent.
-TIMED_OUT = "exit status 124"
 
 
 def find_odd_node(answers: Mapping[str, str]) -> tuple[str, str]:
@@ -280,7 +279,7 @@ def explain_trial_start(node: Node) -> Finding | None:
         if site and site.agent == "ocf:heartbeat:apache":
             answer = agents.try_apache(node, site.params)
             error = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0])
-            if answer.status == agents.NOT_STARTED and error not in ("", TIMED_OUT):
+            if answer.status == agents.NOT_STARTED and error not in ("", ENDED_BY_TIMEOUT):
                 return apache_findings.explain_start_error(node, site.params, error)
     return None
 

@@ -19,6 +19,7 @@ from halab import our_checks
 from halab.cluster import corosync, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core import manifests
+from halab.core.command import ENDED_BY_TIMEOUT
 from halab.core.errors import HalabError
 from halab.core.fact_cache import FACT_CACHE
 from halab.core.timeouts import short_waits
@@ -63,7 +64,8 @@ RECOVERY_CHECKS = (
     "03-pacemaker/no_quorum_policy",
 )
 #: Marks an answer from a command that ran out of time, which a busy machine can cause.
-TIMED_OUT = re.compile(r"exit status 124|timed out", re.IGNORECASE)
+#: "Timed out" are the words of pacemaker and of the network's programs.
+TIMED_OUT = re.compile(rf"{ENDED_BY_TIMEOUT}|timed out", re.IGNORECASE)
 #: A node that has joined the cluster, as the CIB's section `status` has it.
 JOINED = {"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"}
 

@@ -2,6 +2,7 @@
 
 HalabError                    exit code
 ├── UsageError                2   wrong use or configuration
+│   └── WrongSetting          2   a setting has an unknown name, or an invalid value
 ├── LabError                  3   the lab or the machine failed, never blamed on the student
 │   ├── MachineLacks          3   a program, a privilege or a kernel feature is missing
 │   ├── ImageError            3   halab could not build or find the nodes' image
@@ -22,6 +23,7 @@ from difflib import get_close_matches
 from typing import NamedTuple
 
 from halab.core import notebook_wording
+from halab.core.notebook_wording import EXPECTED, FIX, SEEN
 from halab.core.plain_values import in_words
 
 #: What a wait reports as seen if its last poll returned nothing.
@@ -47,9 +49,9 @@ class HalabError(Exception):
     def __str__(self) -> str:
         parts = [self.expected]
         if self.seen != "":
-            parts = [f"expected: {self.expected}", f"seen: {self.seen_in_words}"]
+            parts = [f"{EXPECTED}{self.expected}", f"{SEEN}{self.seen_in_words}"]
         if self.fix:
-            parts.append(f"fix: {self.fix}")
+            parts.append(f"{FIX}{self.fix}")
         text = "\n  ".join(parts)
         # Names and paths may contain bytes that are no UTF-8; as surrogates they could not be
         # printed.
@@ -76,6 +78,10 @@ class UsageError(HalabError):
     """Wrong use or configuration."""
 
     exit_code = 2
+
+
+class WrongSetting(UsageError):
+    """A setting has an unknown name, or an invalid value."""
 
 
 class LabError(HalabError):
@@ -161,9 +167,9 @@ class DeadlinePassed(LabError):
             return super()._render_traceback_()
         lines = [f"We waited {self.wait.limit:g} s in vain for this: {self.wait.state}."]
         if self.seen_in_words not in ("", _DID_NOT_HAPPEN):
-            lines.append(f"  seen: {self.seen_in_words}")
+            lines.append(f"  {SEEN}{self.seen_in_words}")
         if self.fix:
-            lines.append(f"  fix: {self.fix}")
+            lines.append(f"  {FIX}{self.fix}")
         return [
             notebook_wording.reword_as_sentence(
                 "\n".join(lines).encode(errors="backslashreplace").decode()

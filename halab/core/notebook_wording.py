@@ -10,17 +10,20 @@ FUNCTIONS = {
     r"\bhalab incident (start|ticket|hint|check|debrief|leave)\b(?! --)": r"halab.incident.\1()",
     r"(?<!-m )halab reset (\d[\w-]*|CHAPTER)": r'halab.reset("\1")',
 }
+#: The labels in an error's message, for all who write one.
+EXPECTED, SEEN, FIX = "expected: ", "seen: ", "fix: "
+_NOTEBOOK_EXPECTED, _NOTEBOOK_FIX = "Expected: ", "What to do: "
 #: The pattern of a label in an error's message -> the label in a notebook.
 LABELS = {
-    r"^(halab: )?expected: ": "Expected: ",
+    rf"^(halab: )?{EXPECTED}": _NOTEBOOK_EXPECTED,
     r"^halab: ": "",
-    r"^  seen: ": "Seen: ",
-    r"^  fix: ": "What to do: ",
+    rf"^  {SEEN}": "Seen: ",
+    rf"^  {FIX}": _NOTEBOOK_FIX,
 }
 #: A line up to its last `halab` command, unless the line says already where to type that.
 TERMINAL_COMMAND = re.compile(
     r"^(?!.*(?:terminal|outside the lab|your machine))"
-    r"(.*`(?:\w+=\S+ )*halab [^`\n]+`|What to do: (?:.*[ ,] )?(?:\w+=\S+ )*halab [^`\n]+$)",
+    rf"(.*`(?:\w+=\S+ )*halab [^`\n]+`|{_NOTEBOOK_FIX}(?:.*[ ,] )?(?:\w+=\S+ )*halab [^`\n]+$)",
     re.MULTILINE,
 )
 #: A first word that may be capitalized, because it is not the name of a program.
@@ -55,6 +58,6 @@ def reword_as_sentence(text: str) -> str:
     first_line, newline, rest = reword(text).partition("\n")
     if ORDINARY_WORD.match(first_line):
         first_line = first_line[0].upper() + first_line[1:]
-    if not first_line.startswith("Expected: ") and not first_line.endswith((".", "?", ":")):
+    if not first_line.startswith(_NOTEBOOK_EXPECTED) and not first_line.endswith((".", "?", ":")):
         first_line += "."
     return first_line + newline + rest

@@ -5,6 +5,12 @@ from collections.abc import Iterable, Mapping
 
 #: The name of a node, such as `pacemaker01`.
 NODE_NAME = re.compile(r"[a-z]{3,12}\d\d")
+#: Stands for the names of all nodes.
+EVERY_NODE = "every node"
+_COMMA, _AND = ", ", " and "
+#: One node, or all of them; and several of these, as `listed` joins them.
+NODE = re.compile(f"{NODE_NAME.pattern}|{EVERY_NODE}")
+LISTED_NODES = re.compile(f"(?:{NODE.pattern})(?:(?:{_COMMA}|{_AND})(?:{NODE.pattern}))*")
 #: The default text of a dataclass, a named tuple or a model: `Name(field=…`.
 DEFAULT_REPR = re.compile(r"\w+\(\w+=")
 
@@ -16,7 +22,7 @@ def listed(names: Iterable[object]) -> str:
     ('a, b and c', 'a', 'none')
     """
     *first, last = [str(name) for name in names] or ["none"]
-    return f"{', '.join(first)} and {last}" if first else last
+    return _COMMA.join(first) + _AND + last if first else last
 
 
 def in_words(value: object) -> str:

@@ -8,6 +8,7 @@ handbook.
 """
 
 import os
+from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cache, cached_property, lru_cache
 from ipaddress import IPv4Address, IPv4Network
@@ -26,7 +27,7 @@ from pydantic_settings import (
 
 from halab.core import toml_files
 from halab.core.capabilities import ENGINES, Capabilities
-from halab.core.errors import UsageError, make_unknown_name_error
+from halab.core.errors import UsageError, WrongSetting, make_unknown_name_error
 from halab.core.files import get_calling_user, read_config, refuse_untrusted
 from halab.core.inventory import Machine
 from halab.core.paths import IN_CHECKOUT, LAB_HOST_MARKER, ROOT, WRITABLE, LabPaths
@@ -370,7 +371,7 @@ def _load_cached(
     known_variables = {PREFIX + name.upper() for name in Settings.model_fields}
     for name in sorted(name for name, _ in environment):
         if name not in known_variables | {CONFIG_VARIABLE}:
-            raise make_unknown_name_error("setting", name, known_variables, LIST_COMMAND)
+            raise _explain_unknown(name, known_variables)
     try:
         settings = Settings(**dict(given))  # type: ignore[arg-type]
     except ValidationError as error:
@@ -402,26 +403,32 @@ def require_course(folder: Path) -> None:
         refuse_untrusted(folder, "course")
 
 
-def _explain_invalid(error: ValidationError) -> UsageError:
+def _explain_unknown(name: str, known_names: Iterable[str]) -> WrongSetting:
+    """Return the error for a setting that does not exist."""
+    error = make_unknown_name_error("setting", name, known_names, LIST_COMMAND)
+    return WrongSetting(error.expected, fix=error.fix)
+
+
+def _explain_invalid(error: ValidationError) -> WrongSetting:
     """Convert the first problem that pydantic found into our own error."""
     problem = error.errors()[0]
     place, given = problem["loc"], problem["input"]
     where = ".".join(str(part) for part in place)
     if problem["type"] == "extra_forbidden" and len(place) == 1:
-        return make_unknown_name_error("setting", where, Settings.model_fields, LIST_COMMAND)
+        return _explain_unknown(where, Settings.model_fields)
 
     message = problem["msg"].removeprefix("Value error, ")
     if where:
         message = f"{where}: {message}"
     if where and not isinstance(given, dict):
         message += f" (given: {str(given)[:200]})"
-    return UsageError(f"invalid setting: {message}", fix=f"run `{LIST_COMMAND}` for the list")
+    return WrongSetting(f"invalid setting: {message}", fix=f"run `{LIST_COMMAND}` for the list")
 
 
 def _explain_unreadable(error: Exception) -> UsageError:
     """Return the error for a damaged halab.toml, or for damaged JSON in the environment."""
     if isinstance(error, SettingsError):
-        return UsageError(
+        return WrongSetting(
             f"unreadable setting in the environment: {error}", fix=f"see `{LIST_COMMAND}`"
         )
     return UsageError(f"halab.toml is not valid TOML: {error}", fix="correct that line of the file")

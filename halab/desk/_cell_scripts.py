@@ -18,6 +18,7 @@ from halab.core.long_texts import build_limit_filter
 from halab.core.timeouts import seconds
 from halab.desk import _long_cells, _no_terminal, _node_cells
 from halab.desk._file_cells import PASTE_CORRECTIONS
+from halab.desk.cell_ends import TOO_LATE
 from halab.host import virsh_address
 from halab.lab.lab import Lab
 from halab.lab.node import Node
@@ -100,4 +101,4 @@ def run_script(where: str, run: Callable[..., Result], command: str, *args: str)
 def make_deadline_error(where: str) -> DeadlinePassed:
     """Return the error for a cell whose deadline has passed."""
     limit = f"{seconds(DEADLINE):g} s"
-    return DeadlinePassed(f"{where}: the commands of the cell did not end within {limit}")
+    return DeadlinePassed(f"{where}: {TOO_LATE} {limit}")

@@ -10,8 +10,12 @@ from halab.course import questions
 #: How many lines a quotation has at most, and how many characters each of them.
 MAX_LINES = 5
 MAX_COLUMNS = 200
-#: Finds such a quotation in an error's message.
-QUOTATION = re.compile(r"\n  (the cell|its output) ends with:(\n    .*)+")
+#: What the error of a shell cell says when halab has stopped its commands. A grader looks for these
+#: words in the executed notebook.
+TOO_LATE = "the commands of the cell did not end within"
+_CELL_HEADING, _OUTPUT_HEADING = "the cell ends with:", "its output ends with:"
+#: Finds a quotation in an error's message.
+QUOTATION = re.compile(rf"\n  ({_CELL_HEADING}|{_OUTPUT_HEADING})(\n    .*)+")
 
 
 @contextmanager
@@ -21,7 +25,7 @@ def quote_in_errors(cell: str, output: str) -> Iterator[None]:
         yield
     except HalabError as error:
         if not questions.is_interactive():
-            error.expected += _quote_end("the cell", cell) + _quote_end("its output", output)
+            error.expected += _quote_end(_CELL_HEADING, cell) + _quote_end(_OUTPUT_HEADING, output)
         raise
 
 
@@ -30,8 +34,8 @@ def remove_quotes(message: str) -> str:
     return QUOTATION.sub("", message)
 
 
-def _quote_end(subject: str, text: str) -> str:
-    """Return the last lines of a text, below the heading "`subject` ends with:"."""
+def _quote_end(heading: str, text: str) -> str:
+    """Return the last lines of a text, below a heading."""
     lines = [line for line in text.splitlines() if line.strip()][-MAX_LINES:]
     shown = [line if len(line) <= MAX_COLUMNS else f"{line[:MAX_COLUMNS]}…" for line in lines]
-    return "\n    ".join([f"\n  {subject} ends with:", *shown]) if shown else ""
+    return "\n    ".join([f"\n  {heading}", *shown]) if shown else ""

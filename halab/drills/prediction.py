@@ -56,9 +56,7 @@ class Prediction:
     def __repr__(self) -> str:
         answers = []
         for name, value in self.said.items():
-            answers.append(
-                f"{_spell_question(name)} {_format_value(name, value).removeprefix('within ')}"
-            )
+            answers.append(f"{_spell_question(name)} {_format_value(name, value)}")
         return f"predicted: {'; '.join(answers)}"
 
     def against(self, **seen: object) -> Comparison:
@@ -105,7 +103,7 @@ def _compare(name: str, predicted: object, measured: object) -> tuple[bool, str]
         return False, f"you predicted {expected}, it was {actual}"
     assert isinstance(predicted, (int, float))
     if not isinstance(measured, (int, float)):
-        return False, f"you predicted {expected}, it did not happen"
+        return False, f"you predicted within {expected}, it did not happen"
     return prediction_rules.judge_bound(predicted, measured)
 
 
@@ -129,7 +127,7 @@ def _spell_question(name: str) -> str:
 
 def _format_value(name: str, value: object) -> str:
     if _is_time(name):
-        return f"within {value:g}"
+        return f"{value:g}"
     if isinstance(value, bool):
         return "yes" if value else "no"
     return str(value)

@@ -83,7 +83,7 @@ def runs(lab: Lab, resource: str) -> str:
     except DeadlinePassed as passed:
         failures = set()
         for status in lab.each(pacemaker.status).values():
-            failures |= {failure for failure in status.failures if resource in failure}
+            failures |= {failure for failure in status.failures if resource in failure.resource}
         seen = "; ".join(sorted(failures)) or "nowhere, and no failure"
         raise passed.copy_with(seen, "crm_mon -1rf") from None
 

@@ -40,7 +40,8 @@ from halab.cluster.errors import Unobserved
 from halab.core.command import Result
 from halab.core.conditions import is_accepted, is_true
 from halab.core.errors import CommandFailed, DeadlinePassed, StudentError
-from halab.core.plain_values import NODE_NAME, in_words
+from halab.core.notebook_wording import EXPECTED
+from halab.core.plain_values import EVERY_NODE, NODE_NAME, in_words
 from halab.core.plain_values import listed as listed
 from halab.core.timeouts import eventually, stays
 from halab.grading import finding, settled
@@ -112,7 +113,7 @@ class Mismatch(StudentError):
 
     def __str__(self) -> str:
         lines = [self.sentence] if self.sentence else []
-        lines += [f"expected: {in_words(self.expected)}", f"observed: {in_words(self.seen)}"]
+        lines += [f"{EXPECTED}{in_words(self.expected)}", f"observed: {in_words(self.seen)}"]
         if self.fix:
             lines.append(f"shown by: {self.fix}")
         return "\n".join(lines)
@@ -308,7 +309,7 @@ def _merge_equal_answers[T](answers: dict[str, T | StudentError]) -> dict[str, T
     """Merge the answers into one entry "every node", if there are several and all are the same."""
     texts = {describe(answer) for answer in answers.values()}
     if len(answers) > 1 and len(texts) == 1:
-        return {"every node": next(iter(answers.values()))}
+        return {EVERY_NODE: next(iter(answers.values()))}
     return answers
 
 

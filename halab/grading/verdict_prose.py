@@ -6,14 +6,11 @@ from dataclasses import dataclass, field
 from html import escape
 
 from halab.core.notebook_wording import ORDINARY_WORD
-from halab.core.plain_values import listed
+from halab.core.plain_values import LISTED_NODES, NODE, listed
 from halab.core.template import render
 from halab.grading._repetitions import condense
 from halab.grading.verdict_parts import Evidence, Parts, Row
 
-#: What a row can be about: one node, or several as in `pacemaker01 and pacemaker02`.
-NODE = re.compile(r"[a-z]{3,12}\d\d|every node")
-NODES = re.compile(rf"(?:{NODE.pattern})(?:(?:, | and )(?:{NODE.pattern}))*")
 #: A command or a value in backticks.
 CODE = re.compile(r"`([^`\n]+)`")
 #: Names that a capital letter would change, besides those that `ORDINARY_WORD` knows.
@@ -101,7 +98,7 @@ def _make_default_sentence(expected: str, observed: list[Row]) -> str:
     if not expected or not observed:
         return ""
     opening, observation = "The", "; ".join(map(str, observed))
-    if len(observed) == 1 and NODES.fullmatch(observed[0].of):
+    if len(observed) == 1 and LISTED_NODES.fullmatch(observed[0].of):
         opening, observation = f"On {observed[0].of}, the", observed[0].text
     if len(observation) > MAX_LENGTH:
         observation = f"{observation[:MAX_LENGTH]}…"
@@ -125,7 +122,7 @@ def _mark_rows(observed: list[Row], right_nodes: list[str]) -> list[tuple[str, s
     """
     # The text of each row that is about nodes -> how many nodes it is about.
     node_counts = {
-        str(row): len(NODE.findall(row.of)) for row in observed if NODES.fullmatch(row.of)
+        str(row): len(NODE.findall(row.of)) for row in observed if LISTED_NODES.fullmatch(row.of)
     }
     texts = [str(row) for row in observed]
     if right_nodes:

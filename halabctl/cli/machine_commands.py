@@ -11,11 +11,10 @@ import click
 from rich.table import Table
 
 from halab.core.command import build_python_command, run_here
-from halab.core.errors import ImageError, LabError, UsageError
+from halab.core.errors import ImageError, LabError, UsageError, WrongSetting
 from halab.core.files import get_calling_user
 from halab.core.paths import IN_CHECKOUT, ROOT
 from halab.core.settings import (
-    LIST_COMMAND,
     PREFIX,
     Settings,
     find_config_file,
@@ -78,8 +77,8 @@ def doctor(as_json: bool, show: bool) -> int:
     """
     try:
         settings = load()
-    except UsageError as error:
-        if not show or LIST_COMMAND not in error.fix:
+    except WrongSetting as error:
+        if not show:
             raise
         if not as_json:
             _print_defaults()

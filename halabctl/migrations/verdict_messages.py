@@ -7,9 +7,9 @@ command. The stored report is not changed.
 
 import re
 
+from halab.core.plain_values import LISTED_NODES
 from halab.grading.report import Check
 from halab.grading.verdict_parts import Parts, Row
-from halab.grading.verdict_prose import NODES
 
 #: The labels with which the lines of such a message begin.
 LABEL = re.compile(
@@ -18,7 +18,7 @@ LABEL = re.compile(
 #: The semicolon between the answers of two nodes, as in `pacemaker01: a; pacemaker02: b`.
 NEXT_NODE = re.compile(r"; (?=(?:\w+ of )?(?:[a-z]{3,12}\d\d(?:, | and |(?=: )))+: )")
 #: One such answer. The groups are its nodes and its text.
-NODE_ANSWER = re.compile(rf"(?s)({NODES.pattern}): (.*)")
+NODE_ANSWER = re.compile(rf"(?s)({LISTED_NODES.pattern}): (.*)")
 #: The comma between a command and its place, as in `ss -ltn, on pacemaker01`.
 BEFORE_PLACE = re.compile(r", (?=(?:on|in) [\w ]+$)")
 #: The message of a check that was skipped because of another one of its chapter.

@@ -17,8 +17,6 @@ from halabctl.run.outcomes import OUT_OF_TIME
 #: Later errors mostly follow from the first ones.
 MAX_CELLS = 3
 MAX_CHARACTERS = 600
-#: What the error of a shell cell says when halab has stopped its commands.
-TOO_LATE = "the commands of the cell did not end within"
 #: The note for a chapter whose cells together took too long.
 NOTEBOOK_OUT_OF_TIME = (
     "the notebook ran out of time, so halab interrupted a cell and left out the rest"
@@ -69,7 +67,7 @@ def find_failed_cells(
 def _has_timed_out(cell: NotebookNode) -> bool:
     """Tell whether the time limit of a cell, or that of its shell, has ended it."""
     for output in cell.get("outputs", []):
-        if OUT_OF_TIME in output.get("text", "") or TOO_LATE in output.get("evalue", ""):
+        if OUT_OF_TIME in output.get("text", "") or cell_ends.TOO_LATE in output.get("evalue", ""):
             return True
     return False
 

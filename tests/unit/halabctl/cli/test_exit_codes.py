@@ -8,7 +8,7 @@ from tests.unit.halabctl.cli.invoke import halab
 
 EXIT_CODES = {
     1: "StudentError CommandFailed",
-    2: "UsageError",
+    2: "UsageError WrongSetting",
     3: "HalabError LabError MachineLacks ImageError DiskFull HostDown Unreachable HostKeyRefused "
     "DeadlinePassed",
 }
