@@ -154,7 +154,7 @@ class View:
     """The cluster as one node sees it: the members' ids, the quorum, and a digest of the CIB."""
 
     members: tuple[int, ...]
-    has_quorum: bool
+    has_quorum: bool | None
     digest: str
 
     @property

@@ -81,8 +81,8 @@ def make_parts(error: BaseException | None, verdict: str, message: str) -> Parts
         return Parts(sentence=_make_printable(message))
     if isinstance(error, Mismatch):
         command, place = error.fix or "", ""
-        if isinstance(command, PlacedCommand):
-            command, place = command.line, command.place
+        if isinstance(error.fix, PlacedCommand):
+            command, place = error.fix.line, error.fix.place
         return Parts(
             sentence=_make_printable(error.sentence),
             expected=_make_printable(error.expected),

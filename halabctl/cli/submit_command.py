@@ -156,8 +156,8 @@ def _choose_notebooks(
     }
     manifest = Manifest(student=student, edition=begun[min(begun)].variant, unanswered=unanswered)
     notebooks = {name: Path(summary.file.place) for name, summary in begun.items()}
-    for note in missing_files.describe_missing_files(folder, notebooks):
-        click.echo(f"warning: {note}")
+    for warning in missing_files.describe_missing_files(folder, notebooks):
+        click.echo(f"warning: {warning}")
     return manifest, notebooks
 
 

@@ -160,7 +160,8 @@ def render_feedback(grade: Grade, chapter_points: dict[str, float] | None = None
 def render_notebook(title: str, data: bytes) -> str:
     """Render an executed notebook as a page. Nothing in it runs, because a student wrote it."""
     try:
-        cells, characters_left = [], MAX_MARKDOWN
+        cells: list[tuple[str, str, list]] = []
+        characters_left = MAX_MARKDOWN
         for cell in copies.read_copy(data).cells:
             if cell.cell_type == "markdown" and len(cell.source) <= characters_left:
                 characters_left -= len(cell.source)

@@ -32,7 +32,7 @@ def evidence(tmp_path: Path) -> Path:
     files = {
         "job.json": job.model_dump_json(),
         "outcome.json": outcome.model_dump_json(by_alias=True),
-        f"{ONE}.answers": "answers",
+        f"{ONE}.answers": "answers\n",
     }
     with tarfile.open(tmp_path / "evidence.tar.xz", "w:xz") as archive:
         for name, text in files.items():
@@ -51,7 +51,7 @@ def test_the_new_verdicts_replace_the_old_ones(
     evidence: Path, alice: Outcome, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def again(names: list[str], path: Path, kept: Path, *, more: Path | None) -> Report:
-        assert (names, kept.read_text()) == ([ONE], "answers")
+        assert (names, kept.read_text()) == ([ONE], "answers\n")
         assert more and (more / "test_01_more.py").read_text() == "x = 1"
         return report("failed")
 
