@@ -76,7 +76,7 @@ def find_started_units() -> dict[str, dict[str, str]]:
 
     systemd needs 2 ms for the properties of a unit, so we ask for each unit only once.
     """
-    links = []
+    links: list[Path] = []
     for folder in UNIT_FOLDERS:
         for suffix in LINK_FOLDER_SUFFIXES:
             links += map(Path, glob(f"{folder}/*.{suffix}/*"))

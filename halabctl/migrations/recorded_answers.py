@@ -13,7 +13,7 @@ HUNG_COMMAND = re.compile(r"(?s)(.*?): `(.*)` did not end within ([\d.]+) s")
 #: In chapter 08, these words preceded the reason why an attempt at an incident had no verdict.
 UNJUDGED = "the last check of this incident could not judge the repair: "
 #: The digests of two versions of `checks/common/at_boot.py`, which give the same answers.
-OLD_BOOT_PROGRAM, NEW_BOOT_PROGRAM = "e9d54fc505953016", "59ba389546b8854f"
+OLD_BOOT_PROGRAM, NEW_BOOT_PROGRAM = "e9d54fc505953016", "15cf024127e16378"
 
 
 def migrate(recording: str) -> str:
