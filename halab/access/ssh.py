@@ -47,6 +47,8 @@ CLEAN_ENVIRONMENT = (
     f"/usr/bin/env -i PATH={PATH} HOME=/root USER=root LOGNAME=root LC_ALL=C.UTF-8 TERM=dumb"
 )
 BASH = "/bin/bash --noprofile --norc"
+#: The shell that only waits for timeout(1). It starts in a fraction of bash's time.
+DASH = "/bin/dash"
 #: The exit statuses with which timeout(1) reports that it has ended or killed its command.
 TIMEOUT_STATUSES = (124, 137)
 #: The advice for a wrong key: new nodes get the keys that the lab expects.
@@ -313,7 +315,7 @@ def _build_clean_line(sudo_prefix: str, command: str, timeout: float) -> str:
     a command that outlives us, and the shell around it turns a signal into the status 128 + n.
     """
     wrapper = f'/usr/bin/timeout -k 1 {timeout:.3f} {BASH} -c "$1"; exit $?'
-    clean_shell = f"{EXEC_PREFIX}{sudo_prefix}{CLEAN_ENVIRONMENT} {BASH}"
+    clean_shell = f"{EXEC_PREFIX}{sudo_prefix}{CLEAN_ENVIRONMENT} {DASH}"
     return f"{clean_shell} -c {shlex.quote(wrapper)} halab {shlex.quote(command)}"
 
 

@@ -21,7 +21,7 @@ from halab.core.command import Result, quote, run_here
 from halab.core.errors import DeadlinePassed, HostDown, LabError
 from halab.core.locks import lock_or_wait
 from halab.core.paths import LAB_HOST_MARKER
-from halab.core.process import Process
+from halab.core.process import Process, pidfd_open
 from halab.core.records import read_record
 from halab.core.settings import PREFIX, Settings
 from halab.core.timeouts import seconds
@@ -39,8 +39,15 @@ PROXY = re.compile(r"(?i)(https?|all|no)_proxy")
 
 #: The environment variable that names the lab in whose lab host a process runs.
 INSIDE_VARIABLE = "HALAB_INSIDE"
-#: The namespaces of a lab host, as options of unshare(1) and nsenter(1).
-NAMESPACES = ("--net", "--mount", "--uts", "--ipc", "--pid", "--cgroup")
+#: The namespaces of a lab host, as options of unshare(1) and nsenter(1) -> as flags of setns(2).
+NAMESPACES = {
+    "--net": os.CLONE_NEWNET,
+    "--mount": os.CLONE_NEWNS,
+    "--uts": os.CLONE_NEWUTS,
+    "--ipc": os.CLONE_NEWIPC,
+    "--pid": os.CLONE_NEWPID,
+    "--cgroup": 0x02000000,  # CLONE_NEWCGROUP, which not every build of Python has
+}
 #: libvirt's socket for clients that may only look (libvirtd.conf(5), unix_sock_ro_perms).
 LIBVIRT_READ_ONLY = "/run/libvirt/libvirt-sock-ro"
 #: Runs a program in the folder "$0", or in / where notebooks do not see that folder.
@@ -376,15 +383,29 @@ class Host:
             *setpriv,
             *("sh", "-c", IN_FOLDER, os.getcwd()),
             "env",
-            # Inside, these settings come from the lab host's record.
-            *(f"--unset={PREFIX}{key}" for key in ("ENGINE", "HOST", "MACHINES")),
-            *(f"--unset={name}" for name in os.environ if PROXY.fullmatch(name)),
+            *(f"--unset={name}" for name in _list_outside_variables()),
             *(
                 f"{key}={value}"
                 for key, value in self._build_environment(owner, record, as_root).items()
             ),
             *argv,
         ]
+
+    def join_as_root(self) -> None:
+        """Move this process to the machine's side of the lab host. Raises as the method above.
+
+        It must be root, and have only one thread. It keeps its process id outside (setns(2)).
+        """
+        self.refuse_outdated()
+        variables = self._build_environment(pwd.getpwuid(0), self.record, as_root=True)
+        folder, first_process = os.getcwd(), pidfd_open(self._first_process.pid)
+        os.setns(first_process, sum(NAMESPACES.values()))
+        os.close(first_process)
+        with suppress(OSError):  # setns has taken us to /
+            os.chdir(folder)
+        for name in _list_outside_variables():
+            os.environ.pop(name, None)
+        os.environ.update(variables)
 
     def _build_environment(
         self, owner: pwd.struct_passwd, record: HostRecord, as_root: bool
@@ -409,6 +430,12 @@ class Host:
             for key in ("engine", "host"):
                 environment[f"{PREFIX}{key.upper()}"] = record.settings[key]
         return environment
+
+
+def _list_outside_variables() -> list[str]:
+    """Return the variables that no program in a lab host gets: its record has these settings."""
+    settings = [f"{PREFIX}{key}" for key in ("ENGINE", "HOST", "MACHINES")]
+    return settings + [name for name in os.environ if PROXY.fullmatch(name)]
 
 
 def _build_env_filter() -> list[str]:

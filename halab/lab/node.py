@@ -135,7 +135,7 @@ class Node:
             eventually(
                 lambda: self.has_address and self.answers,
                 within="boot",
-                every=0.05,
+                every=0.2,
                 what=f"{self.name} answers SSH",
                 give_up=lambda _: stays(has_booted_without_address, every=1),
             )

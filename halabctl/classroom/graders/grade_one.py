@@ -23,7 +23,7 @@ from halab.core.errors import LabError, StudentError
 from halab.core.settings import Settings, load
 from halab.course import chapters
 from halab.grading.report import Chapter
-from halabctl.classroom.graders import grading_lab, sandbox, second_pass
+from halabctl.classroom.graders import forks, grading_lab, sandbox, second_pass
 from halabctl.classroom.graders.failed_cells import NOTEBOOK_OUT_OF_TIME
 from halabctl.classroom.graders.grading_lab import (
     EXECUTED,
@@ -152,6 +152,7 @@ def main() -> int:
     signal.signal(signal.SIGTERM, _interrupt_once)
     folder = Path(sys.argv[1])
     os.umask(0o022)  # the student's side must read the notebooks that we write
+    forks.preload()
     sandbox.isolate()
     try:
         outcome = grade(folder)

@@ -4,7 +4,9 @@ import json
 import os
 import resource
 import subprocess
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from halab.core.command import build_python_command
@@ -16,8 +18,7 @@ from halab.course import chapters
 from halab.grading.report import Report
 from halab.host.lab_host import Host
 from halabctl import chapter_choice
-from halabctl.classroom.graders import sandbox
-from halabctl.classroom.graders.changed_files import Changes
+from halabctl.classroom.graders import changed_files, forks, sandbox
 from halabctl.editions import demonstrations
 from halabctl.root_side.images import chapter_packages
 from halabctl.root_side.images.accelerator import SLOWNESS
@@ -151,41 +152,31 @@ class GradingLab:
         """Run a command, and interrupt it after `limit` seconds. Returns its exit status.
 
         `confined`: the limits of the lab are also those of the command. `inside`: start it on the
-        machine's side, which saves the start of a second Python. Raises HostDown.
+        machine's side, which saves the start of a Python there.
         """
-        command = (
-            self._build_inside_command("halab", *argv)
-            if inside
-            else build_python_command("halab", *argv)
-        )
+        steps: list[Callable[[], None]] = [self.join_limits] if confined else []
+        steps += [self._enter_machine_side] if inside else []
         with (self.folder / "log").open("a") as log:
             log.write(f"$ halab {' '.join(argv)}\n")
             log.flush()
-            process = subprocess.Popen(
-                command,
-                env=self.env,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                preexec_fn=self.join_limits if confined else None,
-            )
             self.timed_out, self.is_used = False, True
+            process = forks.start("halab", argv, self.env, log, log, steps)
             try:
-                process.wait(seconds(limit))
-            except subprocess.TimeoutExpired:
-                self.timed_out = True
-                log.write(f"interrupted after {seconds(limit):g} s\n")
+                forks.wait(process, seconds(limit))
+                if process.is_alive():
+                    self.timed_out = True
+                    log.write(f"interrupted after {seconds(limit):g} s\n")
             finally:
-                end_process(process)  # a command that still runs could start the lab again
-        return process.returncode
+                forks.end(process)  # a command that still runs could start the lab again
+        assert process.exitcode is not None
+        return process.exitcode
 
     def remove(self) -> None:
         """Remove the lab, even if the log's disk is full, or if a signal ends this process."""
         other_labs.remove(self.name)
 
-    def _build_inside_command(self, module: str, *argv: str) -> list[str]:
-        """Return the command line that runs a module on the machine's side. Raises HostDown."""
-        return self.host.build_command_inside(*build_python_command(module, *argv), as_root=True)
+    def _enter_machine_side(self) -> None:
+        forks.enter_machine_side(self.host)
 
     def join_limits(self) -> None:
         """Give this process the lab's limits, and one for files: notebooks can write to the log."""
@@ -225,12 +216,17 @@ class GradingLab:
         The checks run them. `changed-files.json` gets all files that differ from the golden image.
         Raises LabError.
         """
-        printed = self._capture_output(
-            self._build_inside_command("halabctl.classroom.graders.changed_files")
-        )
-        (self.folder / "changed-files.json").write_bytes(printed)
+        path = self.folder / "changed-files.json"
+        limit_size = partial(resource.setrlimit, resource.RLIMIT_FSIZE, (MOST_BYTES, MOST_BYTES))
+        with path.open("w") as printed, open(os.devnull, "w") as errors:
+            steps: list[Callable[[], None]] = [limit_size, self._enter_machine_side]
+            process = forks.start(changed_files.__name__, (), self.env, printed, errors, steps)
+            try:
+                forks.wait(process, seconds(60))
+            finally:
+                forks.end(process)
         try:
-            return Changes.model_validate_json(printed).programs
+            return changed_files.Changes.model_validate_json(path.read_bytes()).programs
         except ValueError:
             raise LabError("halab could not compare the nodes' programs with Debian's") from None
 
@@ -260,16 +256,6 @@ class GradingLab:
             printed = process.stdout.read(MOST_BYTES)
             process.terminate()
         return printed
-
-
-def end_process(process: subprocess.Popen) -> None:
-    """End a process if it still runs."""
-    process.terminate()
-    try:
-        process.wait(60)
-    except subprocess.TimeoutExpired:  # a notebook may have stopped it (signal(7))
-        process.kill()
-        process.wait()
 
 
 def _has_begun(executed: Path) -> bool:

@@ -149,7 +149,7 @@ def _pack_evidence(folder: Path, chapters: list[str]) -> bytes:
     """
     executed = [folder / "executed" / f"{chapter}.ipynb" for chapter in chapters]
     packed = io.BytesIO()
-    with tarfile.open(fileobj=packed, mode="w:xz") as archive:
+    with tarfile.open(fileobj=packed, mode="w:xz", preset=1) as archive:
         for path in [*sorted(folder.iterdir()), *executed]:
             if path.is_file() and not path.is_symlink() and path.stat().st_size <= LARGEST:
                 archive.add(path, f"./{path.relative_to(folder)}")
@@ -182,8 +182,7 @@ def _wait(process: subprocess.Popen, deadline: float) -> None:
         if time.monotonic() > end:
             raise subprocess.TimeoutExpired(process.args, deadline)
         disk_space.refuse_full(state)
-        with suppress(subprocess.TimeoutExpired):
-            process.wait(space_guard.POLL_INTERVAL)
+        time.sleep(space_guard.POLL_INTERVAL)
 
 
 def _read_last_line(log: Path) -> str:

@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 
 from halab.core.command import build_python_command
 from halab.core.errors import StudentError
-from halabctl.classroom.graders.grading_lab import GradingLab, end_process
+from halabctl.classroom.graders.grading_lab import GradingLab
 from halabctl.run.outcomes import CELL_SUCCEEDED
 
 
@@ -56,4 +56,14 @@ def start_kernel(lab: GradingLab, seconds: float) -> Iterator[RemoteKernel]:
         with suppress(subprocess.TimeoutExpired):
             process.communicate(timeout=60)  # it shuts its kernel down, and frees the lab
     finally:
-        end_process(process)
+        _end_process(process)
+
+
+def _end_process(process: subprocess.Popen) -> None:
+    """End a process if it still runs."""
+    process.terminate()
+    try:
+        process.wait(60)
+    except subprocess.TimeoutExpired:  # a notebook may have stopped it (signal(7))
+        process.kill()
+        process.wait()

@@ -2,9 +2,11 @@
 
 import ctypes
 import os
+import signal
 from pathlib import Path
 
 _MNT_DETACH = 2  # umount(2)
+_PR_SET_PDEATHSIG = 1  # prctl(2)
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -23,6 +25,11 @@ def mount_tmpfs(folder: Path, options: str) -> None:
 def unmount(folder: Path) -> None:
     """Remove the topmost mount of a folder, even if it is in use (umount(2))."""
     _check_result(_libc.umount2(bytes(folder), _MNT_DETACH))
+
+
+def end_with_parent() -> None:
+    """Let the kernel send SIGTERM to this process when its parent ends (prctl(2))."""
+    _check_result(_libc.prctl(_PR_SET_PDEATHSIG, signal.SIGTERM))
 
 
 def _check_result(result: int) -> int:

@@ -4,6 +4,7 @@ A program that notes its arguments stands for `halab`, because a lab needs root 
 """
 
 import gc
+import os
 import shutil
 from collections.abc import Callable
 from contextlib import nullcontext
@@ -68,6 +69,12 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Lab:
     monkeypatch.setattr(
         grading_lab.Host, "build_command_inside", lambda host, *argv, as_root: [*argv]
     )
+    monkeypatch.setattr(
+        grading_lab.forks,
+        "_run_as_program",
+        lambda module, argv: os.execvp("sh", command(module, *argv)),
+    )
+    monkeypatch.setattr(grading_lab.Host, "join_as_root", lambda host: None)
     monkeypatch.setattr(grading_lab.cgroups, "enter", lambda lab: None)
     monkeypatch.setattr(grade_one.sandbox, "mount_scratch", nullcontext)
     monkeypatch.setattr(grade_one.sandbox, "confine", lambda host: None)
