@@ -1,20 +1,27 @@
 """One JupyterHub, two users, one machine: each user has a separate lab."""
 
+import os
 import pwd
+import re
 import shutil
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 import httpx
 import pytest
 from playwright.sync_api import expect
 
+from halab.core.settings import Settings
 from halab.core.timeouts import eventually
+from halabctl.classroom.graders import leftovers
+from halabctl.classroom.records.results import Results
+from halabctl.root_side import replays
 from tests.browser.desk import SOON, Desk
 from tests.chromium import chromium
 from tests.install.remote_kernel import RemoteKernel
-from tests.live import hubs
+from tests.live import hand_ins, hubs
 from tests.live.hubs import OTHER, OWNER, USERS
 from tests.live.livelab import Live
 
@@ -135,6 +142,58 @@ def test_two_users_have_labs_of_their_own(hub: httpx.Client) -> None:
         within="boot",
         what="both labs have stopped",
     )
+
+
+def find_graders() -> set[str]:
+    """The ids of the processes that have a grading lab now. A second pass has that of the first."""
+    matches = [leftovers.NAME.fullmatch(folder.name) for folder in Settings().state.iterdir()]
+    return {
+        match[1] for match in matches if match and Live({"HALAB_NAME": match[0]}).lab.host.process
+    }
+
+
+def prepare_replay(user: str, hub: httpx.Client, **answers: str) -> RemoteKernel:
+    """Start a user's server with chapter 01 solved, but for these answers. Returns a kernel."""
+    # An earlier account with this user id may have replayed the same answers.
+    (Settings().cache / replays.FOLDER / f"{lab_of(user).name}.json").unlink(missing_ok=True)
+    kernel = server_of(user, hub)
+    kernel.link.settimeout(1200)
+    notebook = {"type": "notebook", "content": hand_ins.solved(hand_ins.ONE, **answers)}
+    kernel.http.put(f"/api/contents/{hand_ins.ONE}.ipynb", json=notebook).raise_for_status()
+    return kernel
+
+
+def submit(kernel: RemoteKernel, user: str, options: str = "") -> str:
+    """Run `halab submit` in a cell, and return its lines."""
+    command = f"halab submit --student {user} --chapters 01 {options}"
+    return kernel.run(f"import subprocess; print(subprocess.getoutput({command!r}))")
+
+
+def test_two_replays_overlap_and_each_equals_its_own_grade(hub, new_lab, tmp_path) -> None:
+    """This needs four labs: those of the two students, and one for each replay."""
+    kernels = {
+        OWNER: prepare_replay(OWNER, hub),
+        OTHER: prepare_replay(OTHER, hub, nat="%%host\nnft add table ip halab"),
+    }
+    earlier_graders, most_graders = find_graders(), 0
+    with ThreadPoolExecutor() as threads:
+        outputs = {user: threads.submit(submit, kernels[user], user) for user in USERS}
+        while wait(outputs.values(), timeout=0.5).not_done:
+            most_graders = max(most_graders, len(find_graders() - earlier_graders))
+    said = {user: output.result() for user, output in outputs.items()}
+    assert most_graders >= 2 and "in the queue" not in str(said), said
+
+    for user in USERS:
+        hubs.stop(hub, user)
+    zip_files = [os.path.expanduser(f"~{user}/ha-workbook/{user}.zip") for user in USERS]
+    options = ("--chapters", "01", "--out", str(tmp_path / "results"))
+    done = new_lab().halab("grade", *zip_files, *options, timeout=1200)
+    assert done.ok, done.stdout + done.stderr
+    outcomes = Results(tmp_path / "results").outcomes
+    points = {user: outcomes[user].chapters[0].points for user in USERS}
+    assert points == {OWNER: 16, OTHER: 13}
+    for user in USERS:
+        assert re.search(rf"01-environment +– +{points[user]:g} of 16", said[user]), said[user]
 
 
 def test_the_next_server_has_the_same_nodes(hub: httpx.Client) -> None:
