@@ -3,7 +3,9 @@
 from enum import StrEnum
 from typing import NamedTuple
 
-from pydantic import BaseModel, TypeAdapter, ValidationError
+from pydantic import BaseModel, ValidationError
+
+from halab.core.validation import get_adapter
 
 
 class Place(NamedTuple):
@@ -41,7 +43,7 @@ class _Link(BaseModel):
 def parse_addresses(text: str | bytes) -> dict[str, Place] | None:
     """Return address -> place from the output of `ip -j -4 addr`; None for any other text."""
     try:
-        links = TypeAdapter(list[_Link]).validate_json(text)
+        links = get_adapter(list[_Link]).validate_json(text)
     except ValidationError, UnicodeEncodeError:
         return None
     places: dict[str, Place] = {}

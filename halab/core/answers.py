@@ -13,10 +13,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, Any
 
-from pydantic import BaseModel, TypeAdapter
+from pydantic import BaseModel
 
 from halab.core.error_data import ErrorData
 from halab.core.errors import HalabError, LabError
+from halab.core.validation import get_adapter
 
 
 class RecordedAnswer(BaseModel):
@@ -92,7 +93,7 @@ class Recording:
         answer = RecordedAnswer(check=self.check, question=list(question))
         try:
             result = get()
-            answer.result = TypeAdapter(kind).dump_python(result, mode="json")
+            answer.result = get_adapter(kind).dump_python(result, mode="json")
             return result
         except HalabError as error:
             answer.problem = ErrorData.from_error(error)
@@ -119,7 +120,7 @@ class Recording:
         answer = answers[0] if self.repeats else answers.pop(0)
         if answer.problem:
             raise answer.problem.error
-        return TypeAdapter(kind).validate_python(answer.result)
+        return get_adapter(kind).validate_python(answer.result)
 
 
 def _get_chapter(check: str) -> str:

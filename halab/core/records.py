@@ -8,11 +8,11 @@ import os
 from pathlib import Path
 from typing import Any
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
 
 from halab.core.errors import LabError
 from halab.core.files import open_file, write_text
-from halab.core.validation import describe_first_problem
+from halab.core.validation import describe_first_problem, get_adapter
 
 
 def read_record[T](path: Path, kind: type[T], *, fix: str) -> T | None:
@@ -30,7 +30,7 @@ def read_record[T](path: Path, kind: type[T], *, fix: str) -> T | None:
     except OSError as error:
         raise LabError(f"{path} cannot be read: {error.strerror or error}", fix=fix) from None
     try:
-        return TypeAdapter(kind).validate_json(content)
+        return get_adapter(kind).validate_json(content)
     except ValidationError as error:
         raise LabError(f"{path} is damaged: {describe_first_problem(error)}", fix=fix) from None
 
@@ -44,7 +44,7 @@ def write_record(
     id, group id) are the new file's. Raises LabError when the file cannot be written, as on a full
     disk; the old record stays then.
     """
-    text = TypeAdapter(Any).dump_json(record, indent=1).decode()
+    text = get_adapter(Any).dump_json(record, indent=1).decode()
     try:
         write_text(path, text + "\n", mode=mode, owner=owner)
     except OSError as error:

@@ -8,6 +8,7 @@ import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import cache
 from threading import Event
 
 from halab.core import answers
@@ -50,7 +51,14 @@ SHORT_WAIT = 2.5
 def seconds(within: str | float) -> float:
     """Return a wait's length: a name from `WAITS` or a number, times HALAB_TIMEOUT_SCALE."""
     length = WAITS[within] if isinstance(within, str) else within
-    return length * load().timeout_scale
+    variable = os.environ.get(SCALE_VARIABLE)
+    return length * (_parse_scale(variable) if variable else load().timeout_scale)
+
+
+@cache
+def _parse_scale(variable: str) -> float:
+    """Return the scale while its variable has this value. It overrides the file of settings."""
+    return load().timeout_scale
 
 
 def eventually[T](

@@ -14,16 +14,16 @@ import json
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from functools import cache
 from pathlib import Path
 from typing import IO, Any
 
-from pydantic import BaseModel, ConfigDict, JsonValue, TypeAdapter, ValidationError
+from pydantic import BaseModel, ConfigDict, JsonValue, ValidationError
 
 from halab.core import answers, progress_events
 from halab.core.error_data import ErrorData
 from halab.core.errors import DeadlinePassed, HostDown
 from halab.core.timeouts import seconds
+from halab.core.validation import get_adapter
 
 #: Seconds that a client waits for an answer, times HALAB_TIMEOUT_SCALE: longer than any verb takes.
 #: Each verb has limits of its own; copying the disks of virtual machines takes longest.
@@ -65,7 +65,7 @@ class Client:
         def get() -> Any:
             with self._connect() as link, link.makefile("rb") as answer:
                 result = _exchange(link, answer, verb, arguments)
-            return _get_adapter(kind).validate_python(result)
+            return get_adapter(kind).validate_python(result)
 
         return answers.ask(get, kind, "broker", verb, json.dumps(arguments, default=str))
 
@@ -99,12 +99,6 @@ class Client:
                 message = f"the lab's broker does not answer: {error.strerror or error}"
                 raise HostDown(message, fix="halab up") from None
             yield link
-
-
-@cache
-def _get_adapter(kind: Any) -> TypeAdapter:
-    """Return a validator for a type. It is cached, because it is slow to make."""
-    return TypeAdapter(kind)
 
 
 def _exchange(

@@ -24,7 +24,10 @@ lazy from halabctl.checker import collection, evidence, judging, listing, plugin
 
 #: Modules that pytest and the checks need later. We import them while Python may still read their
 #: .pyc files, which `main` then forbids.
-PRELOADED = ("halab.access.ssh", "halab.cluster.effective", "unittest")
+PRELOADED = (
+    *("halab.access.ssh", "halab.cluster.effective"),
+    *("unittest", "_pytest.unittest", "_ast_unparse"),
+)
 
 
 def main() -> int:
