@@ -155,7 +155,7 @@ def test_a_killed_command_leaves_no_lab_and_keeps_its_results(
 ) -> None:
     names, state = ["no-notebook-at-all", "saved-on-windows"], small_disk("2g")
     write_all(tmp_path / "in", names)
-    for command in ("reset", "run", "check"):
+    for command in ("reset", "run", "--halab-report"):  # the last one is the checker
         with start(tmp_path, "--labs=1", state=state) as grading:
             wait_for_command(command, state)
             grading.kill()
