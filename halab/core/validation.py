@@ -12,7 +12,11 @@ def describe_first_problem(error: ValidationError) -> str:
     return ": ".join([*map(str, problem["loc"]), problem["msg"]])
 
 
-@cache
 def get_adapter(kind: Any) -> TypeAdapter:
     """Return the validator and serializer for a type. It is cached, because it is slow to make."""
+    return _make_adapter(kind)
+
+
+@cache  # its wrapper asks for a Hashable, and mypy does not take a generic class for one
+def _make_adapter(kind: Any) -> TypeAdapter:
     return TypeAdapter(kind)
