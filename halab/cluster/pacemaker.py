@@ -31,6 +31,8 @@ SAVED = "/var/lib/pacemaker/cib/cib.xml"
 SHADOW = "/var/lib/pacemaker/cib/shadow.{}"
 #: What to run when pacemaker does not answer on a node.
 SERVICE = "systemctl status pacemaker"
+#: RESOURCE_TASK_INTERVAL. Only the tasks of a migration have an underscore in their names.
+OPERATION_KEY = re.compile(r"(.+?)_(migrate_to|migrate_from|[^_]+)_[^_]+")
 
 
 class Failure(str):
@@ -54,9 +56,8 @@ class Failure(str):
         failure = super().__new__(cls, f"{key} on {node}: {result}")
         failure.key, failure.node, failure.result = key, node, result
         failure.resource, failure.task = key, ""
-        if not is_count:
-            without_interval = key.rpartition("_")[0]
-            failure.resource, _, failure.task = without_interval.rpartition("_")
+        if not is_count and (parts := OPERATION_KEY.fullmatch(key)):
+            failure.resource, failure.task = parts.groups()
         return failure
 
     def __reduce__(self) -> tuple[type, tuple]:  # for copy and pickle

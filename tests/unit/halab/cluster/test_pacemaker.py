@@ -402,3 +402,9 @@ def test_a_node_that_still_joins_is_not_online(captured: Read) -> None:
     text = captured("crm_mon-failure.xml")
     joining = text.replace('pending="false"', 'pending="true"', 1)
     assert pacemaker.parse_status(text).online[1:] == pacemaker.parse_status(joining).online
+
+
+@pytest.mark.parametrize("task", ["start", "migrate_to", "migrate_from"])
+def test_a_failure_names_its_resource_and_its_task(task):
+    failure = pacemaker.Failure(f"my_web_site_{task}_0", "node01", "error")
+    assert (failure.resource, failure.task) == ("my_web_site", task)
