@@ -189,11 +189,17 @@ def _list_node_states(cluster: StartingPoint, cib: Element, lost: str) -> Iterat
                 text, repair = f"{node} is in standby", repairs.end_standby(node)
                 yield Obstacle("node state", text, repair=repair, elements=elements)
             elif name == "shutdown" and value != "0":
-                yield Obstacle("node state", f"{node} is shutting down", elements=elements)
+                text, change = f"{node} is shutting down", partial(_expect_as_member, node=node)
+                yield Obstacle("node state", text, elements=elements, change=change)
             elif name.startswith("#health") and value not in ("green", "0"):
                 advice = f"Mend what {name} reports on {node}, and then reset that attribute."
                 text = f"{name} of {node} is {_show(value)}"
                 yield Obstacle("health", text, advice, elements=elements)
+
+
+def _expect_as_member(cib: Element, node: str) -> None:
+    for state in configuration.select(cib, "status/node_state[@uname=$node]", node=node):
+        state.set("expected", "member")
 
 
 def _bring_online(cib: Element, node: str) -> None:

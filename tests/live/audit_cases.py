@@ -201,6 +201,12 @@ CASES = {
         "ash",
         "Box-ip and Box-podman stay down if we lose ash, because the constraint",
     ),
+    "the only allowed node is shutting down": Case(
+        SOUND + ban("Web", "elm", "oak"),
+        "runs-nowhere",
+        shows="ash is shutting down",
+        status=reports(ash="shutdown=1700000000"),
+    ),
     # A pair
     "fencing is off on a pair": Case(
         PAIR + WEB + device() + OFF, "fencing-off", "ash elm", "pcmk_delay_base"
