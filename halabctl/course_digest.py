@@ -64,6 +64,8 @@ def digest_teacher_files(*, with_checks: bool = True) -> dict[str, str]:
 
 def select_held_back(held_back: dict[str, str], chapter: str) -> dict[str, str]:
     """Return those of the held-back files (name -> text) that can affect a chapter's grade."""
+    if not held_back:
+        return {}
     numbers = _collect_numbers_up_to(chapter)
     if not any(_parse_chapter_number(name) in numbers for name in held_back):
         return {}

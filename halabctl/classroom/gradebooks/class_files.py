@@ -88,11 +88,17 @@ def _write_student_pages(results: Results, grades: list[Grade]) -> None:
     for grade, page in render_student_pages(results, grades):
         folder = results.student_folder(grade.entry.student)
         folder.mkdir(parents=True, exist_ok=True)
-        write_text(folder / "feedback.html", page)
+        _write_if_changed(folder / "feedback.html", page)
         if grade.outcome.report and grade.total is not None:
-            write_text(
+            _write_if_changed(
                 folder / "gradescope.json", tables.format_gradescope_with_total(grade, max_total)
             )
         else:
             (folder / "gradescope.json").unlink(missing_ok=True)
         results.give_to_caller(folder, *folder.iterdir())
+
+
+def _write_if_changed(path: Path, text: str) -> None:
+    """Write a file unless it has this text. Each write waits for the disk, and most pages stay."""
+    if path.is_symlink() or not path.is_file() or path.read_bytes() != text.encode():
+        write_text(path, text)

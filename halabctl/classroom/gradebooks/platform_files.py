@@ -47,6 +47,8 @@ def _write_feedback(
     results: Results, grades: list[Grade], export: Gradebook | None, suffix: str
 ) -> dict[str, Path]:
     """Write a zip file of pages for each platform that has students. Returns platform -> file."""
+    if not export and not any(grade.entry.platform for grade in grades):
+        return {}
     student_pages = class_files.render_student_pages(results, grades)
     paths = {}
     for platform in ("Moodle", "Canvas"):
