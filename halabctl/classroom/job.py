@@ -5,7 +5,7 @@ import json
 from functools import cache
 from importlib.metadata import version
 
-from pydantic import BaseModel, TypeAdapter, computed_field, model_validator
+from pydantic import BaseModel
 
 from halab.core.settings import load
 from halab.course.variant import Variant
@@ -13,27 +13,10 @@ from halab.grading.report import Chapter, Report
 from halabctl import course_digest
 from halabctl.classroom.graders.failed_cells import FailedCell
 from halabctl.classroom.hand_ins.copies import Copy
-from halabctl.classroom.notes import Kind, Note
-from halabctl.migrations import notes as old_notes
+from halabctl.classroom.notes import Note
+from halabctl.classroom.stored_notes import ModelWithNotes
 from halabctl.root_side.broker.snapshot_cache import IRRELEVANT_SETTINGS
 from halabctl.root_side.images.root_file_system import Image
-
-_SENTENCES, _NOTE_FIELDS = TypeAdapter(list[str]), TypeAdapter(list[tuple[str, Kind]])
-
-
-def _join_notes_and_fields(data: object) -> object:
-    """Return the data of a stored job or outcome, with a `Note` for each sentence in `notes`."""
-    if not (isinstance(data, dict) and data.get("notes")):
-        return data
-    sentences = _SENTENCES.validate_python(data["notes"])
-    fields = _NOTE_FIELDS.validate_python(data.get("note_fields", []))
-    if len(fields) == len(sentences):
-        notes = [Note(text, *pair) for text, pair in zip(sentences, fields, strict=True)]
-    elif all(isinstance(note, Note) for note in data["notes"]):  # not stored, but made just now
-        return data
-    else:
-        notes = [old_notes.add_fields(text) for text in sentences]
-    return data | {"notes": notes}
 
 
 class WorkId(BaseModel):
@@ -60,7 +43,7 @@ class Part(BaseModel):
     answers: dict[str, str] = {}
 
 
-class Job(BaseModel):
+class Job(ModelWithNotes, BaseModel):
     """One student's chapters, ready to be graded.
 
     Attributes:
@@ -94,14 +77,6 @@ class Job(BaseModel):
     withheld: str = ""
     passed: dict[str, str] = {}
 
-    @computed_field  # type: ignore[prop-decorator]
-    @property
-    def note_fields(self) -> list[tuple[str, Kind]]:
-        """The chapter and the kind of each note, which the JSON has beside the sentences."""
-        return [(note.chapter, note.kind) for note in self.notes]
-
-    _read_notes = model_validator(mode="before")(_join_notes_and_fields)
-
     def make_part(self, chapter: str, work: str = "") -> Part:
         """Return the record of a chapter as this job would grade it."""
         held_back = course_digest.select_held_back(self.checks, chapter)
@@ -121,7 +96,7 @@ class Job(BaseModel):
         return hashlib.sha256(text.encode()).hexdigest()
 
 
-class Outcome(BaseModel):
+class Outcome(ModelWithNotes, BaseModel):
     """What became of a job: the verdicts, or the reason why the lab could give none."""
 
     student: str
@@ -132,14 +107,6 @@ class Outcome(BaseModel):
     seconds: float = 0
     #: Chapter -> its record, in the results of a class (`halabctl.classroom.records.term_results`).
     parts: dict[str, Part] = {}
-
-    @computed_field  # type: ignore[prop-decorator]
-    @property
-    def note_fields(self) -> list[tuple[str, Kind]]:
-        """The chapter and the kind of each note, which the JSON has beside the sentences."""
-        return [(note.chapter, note.kind) for note in self.notes]
-
-    _read_notes = model_validator(mode="before")(_join_notes_and_fields)
 
     @property
     def has_evidence(self) -> bool:

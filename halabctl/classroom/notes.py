@@ -1,10 +1,8 @@
 """A note about a student's hand-in or its grading: a sentence for people, with fields for halab.
 
-Jobs and outcomes store the fields beside the sentences. `class.json` has only the sentences, so
-`Note.from_text` finds their fields again, by the constants from which they were written.
+`halabctl.classroom.stored_notes` stores the fields beside the sentences.
 """
 
-import re
 from collections.abc import Callable
 from typing import Literal
 
@@ -16,15 +14,6 @@ from halab.course import chapters
 #: upload has a new owner. "unmatched": an upload fits no single student on the roster.
 #: "out of time": the cells of a notebook together took too long.
 type Kind = Literal["refused", "missing", "moved", "unmatched", "out of time", "other"]
-
-#: The words by which a sentence in `class.json` shows its kind. Earlier releases have stored them,
-#: so new words need a migration.
-REFUSED = " was refused: "
-MISSING = "not handed in: "
-MOVED = "the name of an earlier upload now stands for"
-UNMATCHED = "students on the roster"
-#: How `Note.about` begins a sentence. The group is the chapter.
-_CHAPTER = re.compile(r"(\d\d-[\w-]+)[: ]")
 
 
 class Note(str):
@@ -57,27 +46,12 @@ class Note(str):
     def for_refused_file(cls, file_name: str, reason: str) -> Note:
         """Return the note about a file that halab cannot use. Only its name tells its chapter."""
         chapter = next((name for name in chapters.names() if file_name.startswith(name)), "")
-        return cls(f"{file_name}{REFUSED}{reason}", chapter, "refused")
+        return cls(f"{file_name} was refused: {reason}", chapter, "refused")
 
     @classmethod
     def for_missing_chapters(cls, names: list[str]) -> Note:
         """Return the note that these chapters were not handed in."""
-        return cls(MISSING + ", ".join(name[:2] for name in names), kind="missing")
-
-    @classmethod
-    def from_text(cls, text: str) -> Note:
-        """Return the note for a sentence of `class.json`."""
-        if REFUSED in text:
-            file_name, _, reason = text.partition(REFUSED)
-            return cls.for_refused_file(file_name, reason)
-        if text.startswith(MISSING):
-            return cls(text, kind="missing")
-        if text.startswith(MOVED):
-            return cls(text, kind="moved")
-        if UNMATCHED in text:
-            return cls(text, kind="unmatched")
-        beginning = _CHAPTER.match(text)
-        return cls(text, beginning[1] if beginning else "")
+        return cls("not handed in: " + ", ".join(name[:2] for name in names), kind="missing")
 
     @property
     def is_about_attempt(self) -> bool:
@@ -89,6 +63,6 @@ class Note(str):
         """Let pydantic write a note as its sentence, and read a sentence as a note."""
 
         def validate(value: object, validate_text: Callable[[object], str]) -> Note:
-            return value if isinstance(value, Note) else cls.from_text(validate_text(value))
+            return value if isinstance(value, Note) else cls(validate_text(value))
 
         return core_schema.no_info_wrap_validator_function(validate, core_schema.str_schema())

@@ -41,8 +41,8 @@ ADVICE = """Find the cause, and repair it. Then run `halab incident check`.
 
 If you are stuck, run `halab incident hint`."""
 
-RETURN_NOTICE = """You can start the next incident at once. Any other halab command first brings
-your own cluster back, and so does `halab incident leave`."""
+RETURN_NOTICE = """You can start the next incident at once. Any other command that works in the lab
+first brings your own cluster back, and so does `halab incident leave`."""
 
 stay = click.option("--stay", is_flag=True, help="keep the incident's cluster, not your own")
 

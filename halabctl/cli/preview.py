@@ -11,7 +11,8 @@ def show(planned: list[StudentPlan], *, as_json: bool) -> None:
     """Print who is who, which file counts for each chapter, and what halab did not understand."""
     if as_json:
         for plan in planned:
-            click.echo(json.dumps(plan.entry.model_dump() | {"to_grade": plan.to_grade}))
+            entry = plan.entry.model_dump(exclude={"note_fields"})
+            click.echo(json.dumps(entry | {"to_grade": plan.to_grade}))
         return
     for plan in planned:
         click.echo("\n  ".join(map(mask_control_characters, _describe_student(plan))))

@@ -17,13 +17,14 @@ from halabctl.classroom.hand_ins.roster_file import Student
 from halabctl.classroom.hand_ins.student_index import TRAILING_NUMBER, StudentIndex, is_canvas_group
 from halabctl.classroom.notes import Note
 from halabctl.classroom.records.counting import Attempt
+from halabctl.classroom.stored_notes import ModelWithNotes
 
 NOTHING = Note("handed in nothing")
 #: Digits of the longest student number.
 LONGEST_NUMBER = 12
 
 
-class Entry(BaseModel):
+class Entry(ModelWithNotes, BaseModel):
     """What halab knows of a student before any lab runs.
 
     Attributes:

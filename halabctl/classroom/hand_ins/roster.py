@@ -18,7 +18,7 @@ from halabctl.classroom.hand_ins.hand_in import NOTEBOOK_ENDING, HandIn
 from halabctl.classroom.hand_ins.layouts import Sender
 from halabctl.classroom.hand_ins.roster_file import Student
 from halabctl.classroom.hand_ins.student_index import Depth, StudentIndex
-from halabctl.classroom.notes import UNMATCHED, Note
+from halabctl.classroom.notes import Note
 from halabctl.editions.submission import MANIFEST
 
 ONE_BY_ONE = "grade each download with its own worksheet as --roster"
@@ -160,14 +160,14 @@ def _explain_mismatches(portions: list[_Portion]) -> list[str]:
         label, ids = portion.hand_in.student, sorted(portion.ids)
         why = ""
         if not ids:
-            why = f"{label} matches no {UNMATCHED}"
+            why = f"{label} matches no students on the roster"
         elif len(ids) > 1:
-            why = f"{label} matches {len(ids)} {UNMATCHED}: {', '.join(ids)}"
+            why = f"{label} matches {len(ids)} students on the roster: {', '.join(ids)}"
         elif portion.depth > Depth.UPLOAD:
             # A name inside an upload neither splits it, nor competes with a student's own upload.
             has_own_upload = outermost.get(ids[0], portion.depth) < portion.depth
             if label in with_nameless_notebook or has_own_upload:
-                why = f"{label} matches no {UNMATCHED}"
+                why = f"{label} matches no students on the roster"
                 why += f"; only a name inside it fits {ids[0]}"
         reasons.append(why)
     return reasons

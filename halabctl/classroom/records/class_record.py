@@ -10,7 +10,7 @@ from halab.core.files import get_calling_user
 from halab.core.records import read_record, write_record
 from halabctl.classroom.hand_ins.matching import Entry
 from halabctl.classroom.hand_ins.roster_file import Student
-from halabctl.classroom.notes import MOVED, Note
+from halabctl.classroom.notes import Note
 from halabctl.classroom.records.counting import Attempt, find_counting
 from halabctl.classroom.records.term_results import merge_notes
 
@@ -113,7 +113,10 @@ class ClassRecord(BaseModel):
             elif old.sources or not roster:
                 new_entries[id] = old
             if successors and id not in replaced:
-                note = f"{MOVED} {', '.join(successors)}; to correct its owner, name it again"
+                note = (
+                    f"the name of an earlier upload now stands for {', '.join(successors)}; "
+                    "to correct its owner, name it again"
+                )
                 new_entries[id].notes.append(Note(note, kind="moved"))
         self.entries, self.replaced = list(new_entries.values()), sorted(replaced - handed_in)
         return renamed

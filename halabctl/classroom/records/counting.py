@@ -7,11 +7,12 @@ from pydantic import BaseModel
 
 from halab.course.variant import Variant
 from halabctl.classroom.notes import Note
+from halabctl.classroom.stored_notes import ModelWithNotes
 
 NO_TIME = "no time tells their order"
 
 
-class Attempt(BaseModel):
+class Attempt(ModelWithNotes, BaseModel):
     """The content of a notebook, and the newest times at which a student handed it in.
 
     Attributes:

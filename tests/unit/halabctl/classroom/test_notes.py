@@ -10,6 +10,7 @@ import pytest
 from halabctl.classroom.hand_ins.matching import Entry
 from halabctl.classroom.job import Job, Outcome
 from halabctl.classroom.notes import Note
+from halabctl.classroom.records.counting import Attempt
 from halabctl.classroom.records.term_results import merge_notes
 
 ONE, TWO = "01-environment", "02-corosync"
@@ -52,11 +53,15 @@ def test_the_notes_of_an_outcome_without_fields_get_them():
     assert list_fields(Outcome.model_validate_json(line).notes) == stored
 
 
-def test_an_entry_stores_only_sentences_and_finds_their_fields_again():
-    entry = Entry(student="ada", problems=[Note(*fields) for fields in STORED])
-    text = entry.model_dump_json()
-    assert json.loads(text)["problems"] == [sentence for sentence, *_ in STORED]
-    assert list_fields(Entry.model_validate_json(text).problems) == STORED
+@pytest.mark.parametrize("model", [Entry, Attempt])
+def test_both_lists_of_the_class_keep_their_fields_and_older_ones_get_them(model):
+    problems, notes = [Note("one", ONE, "refused"), Note("two")], [Note("three", kind="moved")]
+    text = model(student="ada", problems=problems, notes=notes).model_dump_json()
+    assert json.loads(text)["problems"] == ["one", "two"]
+    copy = model.model_validate_json(text)
+    assert list_fields(copy.problems + copy.notes) == list_fields(problems + notes)
+    older = json.dumps({"student": "ada", "problems": [sentence for sentence, *_ in STORED]})
+    assert list_fields(model.model_validate_json(older).problems) == STORED
 
 
 def test_the_digest_of_a_job_has_the_sentences_and_not_their_fields():
