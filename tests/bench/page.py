@@ -58,8 +58,17 @@ An incident starts in 25 s from a snapshot, and its check takes 3 s if you have 
 
 ## Whole classes
 
-Two labs on two cores grade 15 hand-ins of chapters 01 to 07 per hour, with 350 s of processor time
-each. For this figure, we timed `halab grade` once on two hand-ins, one of them with mistakes.
+We timed each of these commands once on idle cores. `make bench` does not renew them.
+
+| `halab grade` of | time | processor time |
+|---|---|---|
+| a solved hand-in of chapters 01 to 07 | 334 s | 300 s, of which halab's own Python takes 84 s |
+| two hand-ins of 01 to 05 side by side, one with a slip in 04 | 359 s | 600 s |
+| no hand-in, to write the pages of 30 students with 01 to 07 again | 2.2 s | 2.1 s |
+| the same for 300 students | 5.4 s | 5.4 s |
+
+By that processor time, two cores grade at most 24 solved hand-ins of chapters 01 to 07 per hour.
+The second pass for that slip takes 105 s.
 
 The table shows how grading scales. Each student hands in chapters 01 to 05 with our solutions.
 With Dask, two workers on the same machine share the labs, and connect over TLS.

@@ -81,8 +81,8 @@ def test_the_figures_of_the_readme_are_those_of_the_records() -> None:
     assert f"is back in {failover} " in readme
     assert f"takes at most {max(resets, key=float)} s " in readme
     assert f"uses {memory} of memory" in readme
-    (grading,) = re.findall(r"grade \d+ hand-ins of chapters 01 to 07 per hour", speed)
-    assert grading in readme
+    (grading,) = re.findall(r"(?m)^\| a solved hand-in of chapters 01 to 07 \| (\d+ s)", speed)
+    assert f"a solved hand-in of chapters 01 to 07 takes {grading}." in readme
 
 
 def test_the_page_of_the_speed_is_what_the_benchmark_writes():
