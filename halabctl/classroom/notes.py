@@ -4,9 +4,9 @@
 """
 
 from collections.abc import Callable
-from typing import Literal
+from typing import Annotated, Literal
 
-from pydantic_core import CoreSchema, core_schema
+from pydantic import GetCoreSchemaHandler, WrapValidator
 
 from halab.course import chapters
 
@@ -59,10 +59,10 @@ class Note(str):
         return bool(self.chapter) and self.kind != "refused"
 
     @classmethod
-    def __get_pydantic_core_schema__(cls, source: object, handler: object) -> CoreSchema:
+    def __get_pydantic_core_schema__(cls, source: object, handler: GetCoreSchemaHandler) -> object:
         """Let pydantic write a note as its sentence, and read a sentence as a note."""
 
         def validate(value: object, validate_text: Callable[[object], str]) -> Note:
             return value if isinstance(value, Note) else cls(validate_text(value))
 
-        return core_schema.no_info_wrap_validator_function(validate, core_schema.str_schema())
+        return handler.generate_schema(Annotated[str, WrapValidator(validate)])
