@@ -8,7 +8,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 
-from halab.core.command import EXIT_STATUS, Result, quote
+from halab.core.command import Result, quote
 from halab.core.errors import LabError
 from halab.core.fact_cache import FACT_CACHE
 from halab.core.timeouts import seconds
@@ -51,12 +51,12 @@ done
 mkfifo /run/said
 {
     timeout $PATIENCE $OCF_ROOT/resource.d/heartbeat/apache start < /dev/null
-    echo "EXIT_STATUS $?"
+    echo "exit status $?"
 } > /run/said 2>&1 &
-end=$(grep -m 1 -E 'ERROR:|ocf-exit-reason:|^timeout:|^EXIT_STATUS' /run/said)
-test "$end" = "EXIT_STATUS 0" || { echo "$end" >&2; exit 1; }
+end=$(grep -m 1 -E 'ERROR:|ocf-exit-reason:|^timeout:|^exit status' /run/said)
+test "$end" = "exit status 0" || { echo "$end" >&2; exit 1; }
 python3 -c "$FETCH" $VIP $GATEWAY || exit 2
-""".replace("EXIT_STATUS", EXIT_STATUS)
+"""
 #: The exit status of `APACHE` when the agent's start fails.
 NOT_STARTED = 1
 #: Fetches the page at an address from another address, and prints an error in one line. It uses
@@ -76,12 +76,21 @@ export OCF_RESKEY_arp_count=1 OCF_RESKEY_arp_bg=true
 """
 
 
+class SlowStart(str):
+    """A node's answer when its trial has run out of time, which a busy machine can cause."""
+
+
 def try_apache(node: Node, parameters: Mapping[str, str]) -> Result:
     """Start a trial Apache, and fetch its page.
 
     The first line of the output is the HTTP status, and the page follows.
     """
     return run_isolated(node, "WebSite", parameters, APACHE)
+
+
+def has_timed_out(trial: Result) -> bool:
+    """Tell whether timeout(1) has ended the agent's start in a trial of Apache."""
+    return trial.status == NOT_STARTED and trial.stderr.partition("\n")[0] == "exit status 124"
 
 
 def lacks_status_page(node: Node, parameters: Mapping[str, str]) -> bool:

@@ -121,7 +121,8 @@ def test_every_node_could_serve(lab: Lab, status_page: bool = True) -> None:
             explainers[node] = lambda: apache_findings.explain_start_error(
                 node, site_parameters, error
             )
-            return f"the agent's start fails: {error}"
+            answer = f"the agent's start fails: {error}"
+            return agents.SlowStart(answer) if agents.has_timed_out(trial) else answer
         if "refused" in error:
             refusal = f"Apache on {node.name} would refuse connections to the virtual IP."
             explain_unless_diagnosis(

@@ -11,7 +11,6 @@ from halab.cluster.errors import Unobserved
 from halab.cluster.fence_device import Device as Device
 from halab.cluster.fencing import KEY
 from halab.core import machine_load
-from halab.core.command import EXIT_STATUS
 from halab.core.errors import DeadlinePassed, StudentError
 from halab.core.shell import Shell
 
@@ -105,7 +104,7 @@ def read_power_state(node: Shell, device: Device, target: str) -> str:
         return SILENT
     if answer.status in POWER:
         return POWER[answer.status]
-    failure = f"{EXIT_STATUS} {answer.status}"
+    failure = f"exit status {answer.status}"
     output = (answer.stdout + answer.stderr).strip()
     if output:
         failure += f" ({output.splitlines()[0]})"

@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 
 from halab.cluster import causes, effective, pacemaker, scheduler
 from halab.cluster.pacemaker import Element, Status
-from halab.core.command import ENDED_BY_TIMEOUT
 from halab.core.errors import HalabError, StudentError
 from halab.drills.units import DownUnit
 from halab.grading.expect import Finding, describe, listed
@@ -279,7 +278,7 @@ def explain_trial_start(node: Node) -> Finding | None:
         if site and site.agent == "ocf:heartbeat:apache":
             answer = agents.try_apache(node, site.params)
             error = BEFORE_ERROR.sub("", answer.stderr.partition("\n")[0])
-            if answer.status == agents.NOT_STARTED and error not in ("", ENDED_BY_TIMEOUT):
+            if answer.status == agents.NOT_STARTED and error and not agents.has_timed_out(answer):
                 return apache_findings.explain_start_error(node, site.params, error)
     return None
 

@@ -15,11 +15,11 @@ from functools import partial
 
 from lxml import etree
 
+from checks.common.agents import SlowStart
 from halab import our_checks
 from halab.cluster import corosync, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
 from halab.core import manifests
-from halab.core.command import ENDED_BY_TIMEOUT
 from halab.core.errors import HalabError
 from halab.core.fact_cache import FACT_CACHE
 from halab.core.timeouts import short_waits
@@ -63,9 +63,8 @@ RECOVERY_CHECKS = (
     "04-virtual-ip/stickiness",
     "03-pacemaker/no_quorum_policy",
 )
-#: Marks an answer from a command that ran out of time, which a busy machine can cause.
-#: "Timed out" are the words of pacemaker and of the network's programs.
-TIMED_OUT = re.compile(rf"{ENDED_BY_TIMEOUT}|timed out", re.IGNORECASE)
+#: What pacemaker and the network's programs say after a timeout, which a busy machine can cause.
+TIMED_OUT = re.compile("timed out", re.IGNORECASE)
 #: A node that has joined the cluster, as the CIB's section `status` has it.
 JOINED = {"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"}
 
@@ -178,6 +177,6 @@ def _has_wrong_answer(mismatch: Mismatch) -> bool:
     value = mismatch.raw_value
     answers = value.values() if isinstance(value, dict) else [value]
     return any(
-        not isinstance(answer, Exception) and not TIMED_OUT.search(str(answer))
+        not isinstance(answer, Exception | SlowStart) and not TIMED_OUT.search(str(answer))
         for answer in answers
     )

@@ -17,10 +17,6 @@ from halab.core.errors import CommandFailed, DeadlinePassed, HalabError
 #: Where Debian's packages put their programs, on a node and on this machine. `/usr/local` is left
 #: out.
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
-#: The words before a failed command's status. Some checks have only the text of such a failure.
-EXIT_STATUS = "exit status"
-#: What such a text says if timeout(1) has ended the command.
-ENDED_BY_TIMEOUT = f"{EXIT_STATUS} 124"
 
 
 @dataclass(frozen=True)
@@ -50,9 +46,7 @@ class Result:
             return self.stdout
         output = self.stderr.strip() or self.stdout.strip()
         reason = f": {output[-2000:]}" if output else ""
-        raise error(
-            f"{self.where}: `{self.command}` failed with {EXIT_STATUS} {self.status}{reason}"
-        )
+        raise error(f"{self.where}: `{self.command}` failed with exit status {self.status}{reason}")
 
     def __repr__(self) -> str:
         return f"<{self.where}$ {self.command} -> {self.status}>"

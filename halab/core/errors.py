@@ -22,8 +22,7 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from typing import NamedTuple
 
-from halab.core import notebook_wording
-from halab.core.notebook_wording import EXPECTED, FIX, SEEN
+from halab.core.notebook_wording import reword, reword_as_sentence, reword_fix
 from halab.core.plain_values import in_words
 
 #: What a wait reports as seen if its last poll returned nothing.
@@ -49,13 +48,10 @@ class HalabError(Exception):
     def __str__(self) -> str:
         parts = [self.expected]
         if self.seen != "":
-            parts = [f"{EXPECTED}{self.expected}", f"{SEEN}{self.seen_in_words}"]
+            parts = [f"expected: {self.expected}", f"seen: {self.seen_in_words}"]
         if self.fix:
-            parts.append(f"{FIX}{self.fix}")
-        text = "\n  ".join(parts)
-        # Names and paths may contain bytes that are no UTF-8; as surrogates they could not be
-        # printed.
-        return text.encode(errors="backslashreplace").decode()
+            parts.append(f"fix: {self.fix}")
+        return _escape_surrogates("\n  ".join(parts))
 
     @property
     def seen_in_words(self) -> str:
@@ -69,9 +65,26 @@ class HalabError(Exception):
             return self.expected
         return f"{self.seen_in_words} (expected: {self.expected})"
 
+    def format_for_notebook(self) -> str:
+        """Return the message as a notebook shows it: in sentences, and with its functions."""
+        lines = self._describe_problem_for_notebook()
+        if self.fix:
+            lines.append(f"What to do: {reword_fix(self.fix)}")
+        return _escape_surrogates("\n".join(lines))
+
+    def _describe_problem_for_notebook(self) -> list[str]:
+        if self.seen == "":
+            return [reword_as_sentence(self.expected)]
+        return [f"Expected: {reword(self.expected)}", f"Seen: {reword(self.seen_in_words)}"]
+
     def _render_traceback_(self) -> list[str]:
         """Return what IPython prints for this error: the message, without a traceback."""
-        return [notebook_wording.reword_as_sentence(str(self))]
+        return [self.format_for_notebook()]
+
+
+def _escape_surrogates(text: str) -> str:
+    """Make a text printable although a name or a path in it has bytes that are no UTF-8."""
+    return text.encode(errors="backslashreplace").decode()
 
 
 class UsageError(HalabError):
@@ -161,20 +174,13 @@ class DeadlinePassed(LabError):
         words = in_words(self.seen)
         return _DID_NOT_HAPPEN if words in ("no", "none", "nothing") else words
 
-    def _render_traceback_(self) -> list[str]:
-        """Return what IPython prints. An expired wait gets a sentence of its own."""
+    def _describe_problem_for_notebook(self) -> list[str]:
         if not self.wait:
-            return super()._render_traceback_()
-        lines = [f"We waited {self.wait.limit:g} s in vain for this: {self.wait.state}."]
+            return super()._describe_problem_for_notebook()
+        lines = [f"We waited {self.wait.limit:g} s in vain for this: {reword(self.wait.state)}."]
         if self.seen_in_words not in ("", _DID_NOT_HAPPEN):
-            lines.append(f"  {SEEN}{self.seen_in_words}")
-        if self.fix:
-            lines.append(f"  {FIX}{self.fix}")
-        return [
-            notebook_wording.reword_as_sentence(
-                "\n".join(lines).encode(errors="backslashreplace").decode()
-            )
-        ]
+            lines.append(f"Seen: {reword(self.seen_in_words)}")
+        return lines
 
 
 class StudentError(HalabError):

@@ -1,5 +1,6 @@
 """The start of a chapter in a notebook: `halab.begin`, `halab.remove_nodes` and `halab.reset`."""
 
+import json
 import os
 import subprocess
 import sys
@@ -280,7 +281,7 @@ def reset(chapter: str) -> None:
 def run_halab(*arguments: str, quiet: bool = False) -> int:
     """Run a command of halab from a cell, show its lines, and return its exit status.
 
-    With `quiet`, its lines are steps, which fold away. Only those of an error stay.
+    With `quiet`, its lines are steps, which fold away, unless it fails without a message of halab.
     """
     batch_runs.admit(get_current_lab())  # also refuses a notebook outside the lab host
     if arguments[0] == "reset":  # the command itself has no input
@@ -299,27 +300,26 @@ def run_halab(*arguments: str, quiet: bool = False) -> int:
         ) as process,
     ):
         assert process.stdout
+        folded_lines, has_error = [], False
         try:
             for line in process.stdout:
-                if line.startswith(text_layout.MARK):
+                if line.startswith(text_layout.ERROR_MARK):
+                    has_error = True
+                    print(json.loads(line[1:]), flush=True)
+                elif line.startswith(text_layout.MARK):
                     display(text := text_layout.Text.from_json(line[1:]))
                     for image in text.images():
                         display(image, raw=True)
-                elif quiet and not line.startswith(("halab: ", "Traceback")):
+                elif quiet:
+                    folded_lines.append(line)
                     progress_events.report_step(line.strip())
                 else:
-                    quiet = False  # the further lines of an error stay visible, too
-                    print(_reword_for_notebook(line), end="", flush=True)
+                    print(notebook_wording.reword(line), end="", flush=True)
         except KeyboardInterrupt:
             process.terminate()
             with suppress(subprocess.TimeoutExpired):  # until it ends, it blocks the next command
                 process.communicate(timeout=seconds("daemon"))
             raise
+    if process.returncode and not has_error:
+        print("".join(folded_lines), end="", flush=True)
     return process.returncode
-
-
-def _reword_for_notebook(line: str) -> str:
-    """Return a line of a command's output in the wording for notebooks."""
-    if line.startswith("halab: "):  # an error
-        return notebook_wording.reword_as_sentence(line)
-    return notebook_wording.reword(line)

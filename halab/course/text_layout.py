@@ -23,6 +23,8 @@ from halab.lab.incident_results import Criterion, Debriefing, Timeline
 FOR_CELL = "HALAB_CELL"
 #: Such a command prints a `Text` as one line: this character, and then JSON.
 MARK = "\x1e"
+#: It prints an error as one line, too: this character, and then the message as a JSON string.
+ERROR_MARK = "\x1f"
 #: Characters in a line of prose, at most.
 WIDTH = 88
 #: The kind of a block with a verdict -> the word in front of its text.

@@ -80,7 +80,7 @@ def _show_error_or_refusal(
 ) -> None:
     """Print a person's "no" as ordinary text, and pass any other error on to `show_error`."""
     if isinstance(error, asking.Declined) and questions.is_interactive():
-        print(reword_as_sentence(str(error)))
+        print(error.format_for_notebook())
     else:
         show_error(kind, error, lines)
 

@@ -40,7 +40,7 @@ from halab.cluster.errors import Unobserved
 from halab.core.command import Result
 from halab.core.conditions import is_accepted, is_true
 from halab.core.errors import CommandFailed, DeadlinePassed, StudentError
-from halab.core.notebook_wording import EXPECTED
+from halab.core.notebook_wording import reword
 from halab.core.plain_values import EVERY_NODE, NODE_NAME, in_words
 from halab.core.plain_values import listed as listed
 from halab.core.timeouts import eventually, stays
@@ -113,10 +113,14 @@ class Mismatch(StudentError):
 
     def __str__(self) -> str:
         lines = [self.sentence] if self.sentence else []
-        lines += [f"{EXPECTED}{in_words(self.expected)}", f"observed: {in_words(self.seen)}"]
+        lines += [f"expected: {in_words(self.expected)}", f"observed: {in_words(self.seen)}"]
         if self.fix:
             lines.append(f"shown by: {self.fix}")
         return "\n".join(lines)
+
+    def format_for_notebook(self) -> str:
+        """Return the message with its own labels, because here `fix` only shows the mismatch."""
+        return reword(str(self))
 
 
 class _NotRunning(Unobserved):

@@ -18,7 +18,7 @@ from pydantic import BaseModel, Field, computed_field
 
 from halab.core.errors import LabError
 from halab.core.files import read_text, write_text
-from halab.core.notebook_wording import reword_commands
+from halab.core.notebook_wording import reword
 from halab.core.template import render
 from halab.grading import verdict_prose
 from halab.grading.verdict_parts import Parts
@@ -260,7 +260,7 @@ class Chapter(BaseModel):
 
     def _repr_html_(self) -> str:
         table = render(
-            "verdicts.html.j2", chapter=self, signs=SIGNS, colours=COLOURS, reword=reword_commands
+            "verdicts.html.j2", chapter=self, signs=SIGNS, colours=COLOURS, reword=reword
         )
         if self._note or {check.verdict for check in self.checks} != {"passed"}:
             return table

@@ -11,7 +11,6 @@ from rich.live import Live
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 from rich.table import Table
 
-lazy from halabctl.classroom.hand_ins.copies import NO_GRADE
 lazy from halabctl.classroom.job import Outcome
 
 #: The table shows at most this many students.
@@ -105,9 +104,7 @@ def describe_progress(done: int, chapters: int, elapsed: float) -> str:
 def format_result(outcome: Outcome) -> str:
     """Return a student's result as one line of text."""
     if outcome.error:
-        if outcome.error.startswith(NO_GRADE):
-            return f"{outcome.student}: {outcome.error}"
-        return f"{outcome.student}: {NO_GRADE}, {outcome.error}"
+        return f"{outcome.student}: no grade, {outcome.error}"
     scores = [f"{chapter.name[:2]}: {chapter.score}" for chapter in outcome.chapters]
     return f"{outcome.student}: {', '.join(scores) or 'nothing to grade'}"
 

@@ -135,7 +135,7 @@ class _Message:
         if self.next_step:
             blocks.append(("prose", f"What to do: {self.next_step}"))
         return text_layout.Text(
-            [(kind, notebook_wording.reword_commands(text)) for kind, text in blocks if text]
+            [(kind, notebook_wording.reword(text)) for kind, text in blocks if text]
         )
 
 
@@ -240,7 +240,7 @@ def start(name: str | None, level: int | None, seed: int | None) -> int:
                 "the incident has not begun; `halab incident leave` brings your own cluster back"
             )
             raise
-    advice = notebook_wording.reword_commands(ADVICE) if _is_for_cell() else ADVICE
+    advice = notebook_wording.reword(ADVICE) if _is_for_cell() else ADVICE
     _show(text_layout.lay_out_titled(f"{ticket_text}\n\n{advice}"))
     return 0
 

@@ -5,6 +5,7 @@ exit codes are 0 (good), 1 (the student's work falls short), 2 (wrong use or con
 lab or the machine failed) and 130 (interrupted).
 """
 
+import json
 import locale
 import os
 import sys
@@ -33,6 +34,7 @@ from halabctl.cli import (
 )
 from halabctl.cli.lab_host_entry import INTERRUPTED, handle_signals, restore_default_signals, screen
 from halabctl.cli.refusals import explain_unknown_option, require_settings_file
+lazy from halab.course import text_layout
 
 
 class Commands(click.Group):
@@ -106,8 +108,11 @@ def _forget_interrupts() -> None:
 
 
 def _report(error: HalabError) -> int:
-    """Print an error; return its exit code."""
-    click.echo(f"halab: {error}", err=True)
+    """Print an error for a terminal, or for the cell that runs us, and return its exit code."""
+    if text_layout.FOR_CELL in os.environ:
+        click.echo(text_layout.ERROR_MARK + json.dumps(error.format_for_notebook()), err=True)
+    else:
+        click.echo(f"halab: {error}", err=True)
     return error.exit_code
 
 

@@ -9,7 +9,6 @@ from pathlib import Path
 import psutil
 
 from halab.core.errors import MachineLacks
-from halab.core.notebook_wording import FIX
 from halab.core.settings import Settings
 from halab.host.lab_host import Host
 from halab.lab.engines.domains import TRANSLATION_CACHE_MIB
@@ -108,7 +107,7 @@ def _require_all(findings: list[Finding]) -> None:
     if missing:
         lacks = "; ".join(f"{finding.what} (seen: {finding.seen})" for finding in missing)
         fixes = [finding.fix for finding in missing]
-        raise MachineLacks(f"this machine lacks {lacks}", fix=f"\n  {FIX}".join(fixes))
+        raise MachineLacks(f"this machine lacks {lacks}", fix="\n  fix: ".join(fixes))
 
 
 def _check_root_access(*, ask_sudo: bool = False) -> Iterator[Finding]:

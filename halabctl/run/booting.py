@@ -7,7 +7,6 @@ from halab.cluster import fencing, pacemaker
 from halab.core import progress_events
 from halab.core.capabilities import NodeState
 from halab.core.errors import HalabError
-from halab.core.notebook_wording import SEEN
 from halab.core.timeouts import eventually, stays
 from halab.drills import lab_lock
 from halab.drills.drill_notes import undone_by
@@ -107,7 +106,7 @@ def _wait_for_boot(node: Node, line: Callable[[str], None]) -> bool:
         node.wait_for_ssh()
     except HalabError as error:
         line(f"{node.name} runs, but does not answer SSH; `halab console {node.name}` reaches it")
-        line(f"  {SEEN}{error.seen or error.expected}")
+        line(f"  seen: {error.seen or error.expected}")
         return False
     line(f"{node.name} answers")
     return True

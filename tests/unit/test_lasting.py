@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 from lxml import etree
 
+from checks.common.agents import SlowStart
 from halab.cluster.errors import Unobserved
 from halab.core import manifests
 from halab.core.errors import CommandFailed, Unreachable
@@ -72,7 +73,8 @@ def test_each_check_must_pass_after_the_crashes_anyway(name):
         ("a ban", True),
         ({"one": Unobserved("pacemaker runs"), "two": "a ban"}, True),
         ({"one": CommandFailed("it broke")}, False),
-        ({"one": "its start fails: exit status 124"}, False),
+        ({"one": SlowStart("its start fails")}, False),
+        ({"one": "TimeoutError: timed out"}, False),
         (Unreachable("one does not answer"), False),
         (IndexError("no holder"), False),
     ],

@@ -15,6 +15,7 @@ from halab.grading import invisible
 from halab.grading.finding import Finding
 from halab.grading.verdict_parts import Evidence, Parts
 from halabctl.checker.failure_evidence.daemon_errors import Failure
+from halabctl.checker.failure_evidence.differences import FileDifference
 from halabctl.checker.failure_evidence.services import SERVICES
 from halabctl.checker.failure_evidence.survey import Survey
 
@@ -62,8 +63,8 @@ def find_invisible_characters(
     """
     messages = join_texts(parts)
     for piece in evidence:
-        error_lines = [line for line in piece.lines if not line.startswith(("+ ", "- "))]
-        messages = "\n".join([messages, *error_lines])
+        if not isinstance(piece, FileDifference):
+            messages = "\n".join([messages, *piece.lines])
     failed_units = {piece.subject for piece in evidence if isinstance(piece, Failure)}
     # Many programs accept the line ends of Windows, so these count only if an error shows one.
     line_ends = ["\r"] if CARRIAGE_RETURN.search(messages) else []

@@ -42,8 +42,6 @@ from halabctl.editions.cell_matching import (
 from halabctl.editions.merging import Stamp, is_unchanged, merge
 from halabctl.migrations import notebooks
 
-#: How the reason begins why halab withholds a grade. The results keep only its text.
-NO_GRADE = "no grade"
 UNREADABLE = "Jupyter cannot open the file as a notebook"
 #: The most lines that a notebook may have.
 #: A line or a value of JSON costs about 100 bytes of memory, however short it is in the file.
@@ -147,7 +145,9 @@ def upgrade_old_edition(handed_in: NotebookNode, chapter: str, variant: Variant)
     if any(edition_code[name] != todays_code.get(name) for name in unclear_ids):
         merged.problems.append("its cells have lost their ids")
     if merged.problems:
-        why = f"{NO_GRADE} for this copy of an older edition, because {'; '.join(merged.problems)}"
+        why = (
+            f"this copy of an older edition cannot be graded, because {'; '.join(merged.problems)}"
+        )
         return replace(unchanged, withheld=f"{why}; halab {notebooks.GRADER} can grade it")
     removed_note = f"the removed cells {', '.join(merged.left)} did not run; they give no points"
     return Copy(chapter, variant, merged.notebook, (removed_note,) if merged.left else ())

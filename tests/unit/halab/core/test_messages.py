@@ -7,7 +7,7 @@ import pytest
 
 import halab
 from halab.core.errors import LabError, UsageError
-from halab.core.notebook_wording import reword, reword_as_sentence
+from halab.core.notebook_wording import reword
 from halab.core.paths import CHECKS
 from tests.source import MODULES
 
@@ -38,10 +38,9 @@ def test_an_error_reads_as_sentences(error, shown):
     assert error._render_traceback_() == [shown]
 
 
-def test_a_line_of_a_command_loses_its_prefix():
-    assert (
-        reword_as_sentence("halab: there is no debriefing yet\n") == "There is no debriefing yet.\n"
-    )
+def test_a_label_in_what_a_node_said_stays_as_it_is():
+    error = LabError("the script failed:\nexpected: 3\n  fix: none")
+    assert error.format_for_notebook() == "The script failed:\nexpected: 3\n  fix: none"
 
 
 def test_each_command_of_incidents_that_a_message_names_becomes_a_function():

@@ -9,12 +9,14 @@ import pytest
 from hypothesis import given
 
 from halab.core import manifests
+from halab.core.errors import LabError
 from halab.core.paths import CHECKS
 from halab.core.settings import Settings
 from halab.course import begin, text_layout
 from halab.course.incident_files import fill_in, read_catalogue
 from halab.lab.incident_results import GAVE_UP, Event, Timeline
 from halabctl.cli import incident_commands as command
+from halabctl.cli import main
 from halabctl.migrations import debriefings
 from halabctl.run import incident_service as service
 from tests.damage import PROPERTY, damaged
@@ -113,3 +115,31 @@ def test_a_cell_displays_the_text_of_a_command_and_rewords_only_its_messages(
     assert begin.run_halab("incident", "ticket") == 0
     assert [json.dumps(one.blocks) for one in shown] == [json.dumps(text.blocks)]
     assert capsys.readouterr().out == "Run `halab.incident.hint()`.\n"
+
+
+@pytest.fixture
+def failing_command(monkeypatch, tmp_path):
+    """Replace halab by a program that fails. Returns the file with what it prints."""
+    program = tmp_path / "python"
+    program.write_text(f"#!/bin/sh\ncat {tmp_path}/out\nexit 3\n")
+    program.chmod(0o755)
+    monkeypatch.setattr(sys, "executable", os.fspath(program))
+    return tmp_path / "out"
+
+
+def test_a_cell_shows_the_error_of_a_quiet_command_without_its_steps(
+    failing_command, monkeypatch, capsys
+):
+    monkeypatch.setenv(text_layout.FOR_CELL, "1")
+    main._report(LabError("a node", "none", "halab reset 06"))
+    failing_command.write_text("booting\n" + capsys.readouterr().err)
+    assert begin.run_halab("up", quiet=True) == 3
+    assert (
+        capsys.readouterr().out == 'Expected: a node\nSeen: none\nWhat to do: halab.reset("06")\n'
+    )
+
+
+def test_a_cell_shows_all_lines_of_a_quiet_command_that_crashes(failing_command, capsys):
+    failing_command.write_text("booting\nSegmentation fault\n")
+    assert begin.run_halab("up", quiet=True) == 3
+    assert capsys.readouterr().out == "booting\nSegmentation fault\n"
