@@ -5,6 +5,7 @@ import os
 import resource
 import subprocess
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -128,7 +129,7 @@ class GradingLab:
 
     #: True if the last command was interrupted at its limit.
     timed_out = False
-    #: True once a command has run, which may have started the lab.
+    #: True if a command may have started the lab, and `remove` has not ended it since.
     is_used = False
 
     def __init__(self, settings: dict[str, str], folder: Path) -> None:
@@ -173,7 +174,9 @@ class GradingLab:
 
     def remove(self) -> None:
         """Remove the lab, even if the log's disk is full, or if a signal ends this process."""
-        other_labs.remove(self.name)
+        if self.is_used:
+            other_labs.remove(self.name)
+            self.is_used = False
 
     def _enter_machine_side(self) -> None:
         forks.enter_machine_side(self.host)
@@ -238,10 +241,15 @@ class GradingLab:
         paths = [
             path[1:] for manifest in chapters.all_manifests().values() for path in manifest.evidence
         ]
-        for node in nodes:
+
+        def save(node: str) -> None:
             ssh = build_python_command("halab", "ssh", node, " ".join([PACK_NODE_FILES, *paths]))
             packed = self._capture_output(self.host.build_command_inside(*ssh, as_root=False))
             (self.folder / f"{node}.tar.gz").write_bytes(packed)
+
+        # A node that does not answer takes seconds. The threads end here, before the next fork.
+        with ThreadPoolExecutor() as threads:
+            list(threads.map(save, nodes))
 
     def _capture_output(self, command: list[str]) -> bytes:
         """Run a command for a minute at most, and return the beginning of its output."""
