@@ -15,7 +15,7 @@ from halab.host.user_ids import STUDENTS
 
 #: A lab host runs the code that it started with. Raise this number for each release, and whenever
 #: such a lab host would lack a verb of the broker or a protection: halab then asks for a restart.
-REVISION = 2
+REVISION = 3
 
 
 class HostRecord(BaseModel):

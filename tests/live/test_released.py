@@ -21,6 +21,7 @@ VERSIONS = {
     "b62ba21": "0.5.0",
     "26c1355c": "0.6.0",
     "6128ce9b": "0.7.0",
+    "2bfa5704": "0.8.0",
 }
 
 
@@ -89,7 +90,7 @@ def test_a_lab_that_a_release_stopped_resumes_and_restores(new_lab, tmp_path, co
     assert ok(live, "ssh", "pacemaker02", "cat /root/notes") == "present\n"
 
 
-@pytest.mark.parametrize("commit", ["797b6cf", "6128ce9b"])
+@pytest.mark.parametrize("commit", ["797b6cf", "6128ce9b", "2bfa5704"])
 def test_a_lab_that_a_release_still_runs_gets_one_message_and_stops(new_lab, tmp_path, commit):
     live, old_code = new_lab(), checked_out(commit, tmp_path)
     old = Live(live.env | {"PYTHONPATH": str(old_code)}, folder=old_code)
@@ -135,7 +136,8 @@ def test_updated_work_gets_every_point(new_lab, tmp_path):
 @pytest.mark.slow
 @pytest.mark.timeout(9000)
 @pytest.mark.parametrize(
-    ("release", "withheld"), [("0.2", ["02", "06", "07"]), ("26c1355", []), ("6128ce9", [])]
+    ("release", "withheld"),
+    [("0.2", ["02", "06", "07"]), ("26c1355", []), ("6128ce9", []), ("2bfa570", [])],
 )
 def test_a_solved_chapter_gets_every_point_or_no_grade(new_lab, tmp_path, release, withheld):
     work, out = unpack(f"work-{release}", tmp_path / "hand-ins" / "ada"), tmp_path / "results"
