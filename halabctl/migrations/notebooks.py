@@ -22,8 +22,8 @@ from halab.course.variant import Variant, restore_default_names
 
 #: The ids of our cells. Editors give a new cell hexadecimal digits, and the grader `-added-`.
 OURS = re.compile(r"(?!.*-added-)([0-9]{2}-|check-|pcs-)")
-#: The last release that can grade copies of every earlier edition. We name it when we cannot.
-GRADER = "0.7.0"
+#: The last release that can grade copies of every earlier edition.
+GRADER_OF_EARLY_EDITIONS = "0.7"
 #: The first line of an exercise's shell cell. The group is the exercise.
 TRY = re.compile(r"\A\s*%%(?:nodes?|host|console) .*--exercise[ =]([\w-]+)")
 #: What such a cell prints when it undoes the last try.
@@ -56,6 +56,13 @@ def list_gone_names(chapter: str) -> set[str]:
     """Return the names that an older copy of our chapter could use, and that no longer work."""
     names = tomllib.loads(Path(__file__).with_name("gone-names.toml").read_text())
     return {*names["all"], *names.get(chapter, ())} if chapter in _read_released_cells() else set()
+
+
+def name_release_that_grades(edition: object) -> str:
+    """Return the release to use for a copy of this edition, such as "0.8", that we cannot grade."""
+    releases = list(_read_released_cells()["01-environment"])  # this chapter was in each release
+    later_releases = releases[releases.index(GRADER_OF_EARLY_EDITIONS) :]
+    return f"{edition if edition in later_releases else GRADER_OF_EARLY_EDITIONS}.0"
 
 
 def digest_code_cells(notebook: NotebookNode) -> dict[str, str]:

@@ -126,6 +126,17 @@ def test_results_of_0_2_regrade_and_continue(new_lab, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(9000)
+def test_results_of_0_8_with_chapter_17_get_the_same_points_in_a_regrade(new_lab, tmp_path):
+    """The checks of chapter 17 now ask more than 0.8 has recorded, so Ada needs a new lab."""
+    out = unpack("class-2bfa570", tmp_path) / "results"
+    done = new_lab().halab("grade", "--regrade", "--out", str(out), timeout=9000)
+    assert done.ok and "->" not in done.stdout, done.stdout + done.stderr
+    points = {student: outcome.points for student, outcome in Results(out).outcomes.items()}
+    assert points == {"ada": 42, "ben": 13}
+
+
+@pytest.mark.slow
 def test_updated_work_gets_every_point(new_lab, tmp_path):
     live, work = new_lab(), unpack("work-b62ba21", tmp_path / "work")
     fill_student_folder(live.settings, work, "http://127.0.0.1:8888", "student")

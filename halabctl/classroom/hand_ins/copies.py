@@ -145,10 +145,10 @@ def upgrade_old_edition(handed_in: NotebookNode, chapter: str, variant: Variant)
     if any(edition_code[name] != todays_code.get(name) for name in unclear_ids):
         merged.problems.append("its cells have lost their ids")
     if merged.problems:
-        why = (
-            f"this copy of an older edition cannot be graded, because {'; '.join(merged.problems)}"
-        )
-        return replace(unchanged, withheld=f"{why}; halab {notebooks.GRADER} can grade it")
+        problems = "; ".join(merged.problems)
+        why = f"this copy of an older edition cannot be graded, because {problems}"
+        grader = notebooks.name_release_that_grades(version)
+        return replace(unchanged, withheld=f"{why}; halab {grader} can grade it")
     removed_note = f"the removed cells {', '.join(merged.left)} did not run; they give no points"
     return Copy(chapter, variant, merged.notebook, (removed_note,) if merged.left else ())
 

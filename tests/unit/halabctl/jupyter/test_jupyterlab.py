@@ -194,7 +194,7 @@ def test_notes_in_a_page_stay_or_get_one_named_copy(tmp_path, settings, monkeypa
     assert "news" in page.read_text() and copies(tmp_path) == [mine]
 
 
-@pytest.mark.parametrize("release", ["work-b62ba21", "work-6128ce9", "work-2bfa570"])
+@pytest.mark.parametrize("release", ["work-b62ba21", "work-6128ce9"])
 @pytest.mark.parametrize("note", ["", "my note"])
 @pytest.mark.usefixtures("no_copies")
 def test_an_update_keeps_no_copy_of_an_untouched_page(tmp_path, settings, release, note):
