@@ -196,6 +196,28 @@ def test_two_replays_overlap_and_each_equals_its_own_grade(hub, new_lab, tmp_pat
         assert re.search(rf"01-environment +– +{points[user]:g} of 16", said[user]), said[user]
 
 
+@pytest.fixture
+def one_core() -> Iterator[None]:
+    """Let the programs that start from here have one core, which is enough for one replay."""
+    cores = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {min(cores)})
+    yield
+    os.sched_setaffinity(0, cores)
+
+
+def test_a_replay_that_must_wait_shows_its_place_and_runs_later(one_core, hub) -> None:
+    kernels = {user: prepare_replay(user, hub) for user in USERS}
+    earlier_graders, most_graders = find_graders(), 0
+    with ThreadPoolExecutor() as threads:
+        outputs = [threads.submit(submit, kernels[user], user) for user in USERS]
+        while wait(outputs, timeout=0.5).not_done:
+            most_graders = max(most_graders, len(find_graders() - earlier_graders))
+    said = [output.result() for output in outputs]
+    assert most_graders == 1, said
+    assert sum("you are number 1 in the queue" in text for text in said) == 1, said
+    assert all(re.search(r"01-environment +– +16 of 16", text) for text in said), said
+
+
 def test_the_next_server_has_the_same_nodes(hub: httpx.Client) -> None:
     start = "import halab; lab = halab.lab(); "
     server_of(OWNER, hub).run(start + "lab.up(); lab[2].put('mine', '/root/notes')")
