@@ -176,7 +176,7 @@ class GradingLab:
         """Remove the lab, even if the log's disk is full, or if a signal ends this process."""
         if self.is_used:
             other_labs.remove(self.name)
-            self.is_used = False
+            self.is_used = self.host.folder.exists()  # then the next call tries again
 
     def _enter_machine_side(self) -> None:
         forks.enter_machine_side(self.host)

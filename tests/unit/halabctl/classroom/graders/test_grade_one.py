@@ -96,7 +96,9 @@ def points(outcome: Outcome) -> dict[str, float]:
 def test_each_chapter_runs_and_is_graded_and_the_lab_is_removed(tmp_path: Path, lab: Lab) -> None:
     lab({ONE: True, TWO: True})
     assert points(grade_one.grade(tmp_path)) == {ONE: 1, TWO: 1}
-    assert commands(tmp_path) == [
+    ran = commands(tmp_path)
+    ran[-4:-1] = sorted(ran[-4:-1])  # the nodes send their files side by side
+    assert ran == [
         f"reset {ONE}",
         "run --from",
         f"check {ONE}",
