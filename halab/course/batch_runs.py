@@ -66,7 +66,8 @@ def refuse(error: HalabError) -> NoReturn:
     if os.environ.get(RELAYED) == PARALLEL:
         error.fix = "run pytest without -n, because cells and chapters must run in their order"
     # The transformer below replaces the text of every later cell by these lines.
-    code = ["from halab.core.errors import UsageError\n", f"raise UsageError({str(error)!r})\n"]
+    fields = (error.expected, error.seen_in_words if error.seen != "" else "", error.fix)
+    code = ["from halab.core.errors import UsageError\n", f"raise UsageError{fields!r}\n"]
     if is_running() and (shell := get_ipython()):
         shell.input_transformers_cleanup.append(lambda lines: code)
     raise error from None

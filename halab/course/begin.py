@@ -281,7 +281,7 @@ def reset(chapter: str) -> None:
 def run_halab(*arguments: str, quiet: bool = False) -> int:
     """Run a command of halab from a cell, show its lines, and return its exit status.
 
-    With `quiet`, its lines are steps, which fold away, unless it fails without a message of halab.
+    With `quiet`, its lines are steps, which fold away, unless the command fails.
     """
     batch_runs.admit(get_current_lab())  # also refuses a notebook outside the lab host
     if arguments[0] == "reset":  # the command itself has no input
@@ -300,18 +300,17 @@ def run_halab(*arguments: str, quiet: bool = False) -> int:
         ) as process,
     ):
         assert process.stdout
-        folded_lines, has_error = [], False
+        held_lines = []  # the steps of a quiet command, and any command's error
         try:
             for line in process.stdout:
                 if line.startswith(text_layout.ERROR_MARK):
-                    has_error = True
-                    print(json.loads(line[1:]), flush=True)
+                    held_lines.append(json.loads(line[1:]) + "\n")
                 elif line.startswith(text_layout.MARK):
                     display(text := text_layout.Text.from_json(line[1:]))
                     for image in text.images():
                         display(image, raw=True)
                 elif quiet:
-                    folded_lines.append(line)
+                    held_lines.append(notebook_wording.reword(line))
                     progress_events.report_step(line.strip())
                 else:
                     print(notebook_wording.reword(line), end="", flush=True)
@@ -320,6 +319,6 @@ def run_halab(*arguments: str, quiet: bool = False) -> int:
             with suppress(subprocess.TimeoutExpired):  # until it ends, it blocks the next command
                 process.communicate(timeout=seconds("daemon"))
             raise
-    if process.returncode and not has_error:
-        print("".join(folded_lines), end="", flush=True)
+    if process.returncode:
+        print("".join(held_lines), end="", flush=True)
     return process.returncode

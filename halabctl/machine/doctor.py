@@ -107,7 +107,7 @@ def _require_all(findings: list[Finding]) -> None:
     if missing:
         lacks = "; ".join(f"{finding.what} (seen: {finding.seen})" for finding in missing)
         fixes = [finding.fix for finding in missing]
-        raise MachineLacks(f"this machine lacks {lacks}", fix="\n  fix: ".join(fixes))
+        raise MachineLacks(f"this machine lacks {lacks}", fix="\n       ".join(fixes))
 
 
 def _check_root_access(*, ask_sudo: bool = False) -> Iterator[Finding]:

@@ -239,3 +239,16 @@ def test_the_advice_for_a_boot_follows_the_state_of_the_unit(state, command):
     reason = symptoms.describe_down_unit(DownUnit("corosync", state, "other.service is masked"))
     finding = symptoms.explain_boot_obstacle("It is gone.", reason)
     assert (finding and finding.command) == command
+
+
+@pytest.mark.parametrize(
+    ("status", "said", "is_slow"),
+    [
+        (agents.NOT_STARTED, "exit status 124\n", True),
+        (agents.NOT_STARTED, "exit status 1\n", False),
+        (agents.NOT_STARTED, "ERROR: a helper ended with exit status 124\n", False),
+        (0, "", False),
+    ],
+)
+def test_only_the_end_by_timeout_makes_a_trial_slow(status, said, is_slow):
+    assert agents.has_timed_out(SimpleNamespace(status=status, stderr=said)) is is_slow

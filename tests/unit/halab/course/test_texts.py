@@ -127,12 +127,10 @@ def failing_command(monkeypatch, tmp_path):
     return tmp_path / "out"
 
 
-def test_a_cell_shows_the_error_of_a_quiet_command_without_its_steps(
-    failing_command, monkeypatch, capsys
-):
+def test_a_cell_shows_the_error_of_a_command_in_its_own_words(failing_command, monkeypatch, capsys):
     monkeypatch.setenv(text_layout.FOR_CELL, "1")
     main._report(LabError("a node", "none", "halab reset 06"))
-    failing_command.write_text("booting\n" + capsys.readouterr().err)
+    failing_command.write_text(capsys.readouterr().err)
     assert begin.run_halab("up", quiet=True) == 3
     assert (
         capsys.readouterr().out == 'Expected: a node\nSeen: none\nWhat to do: halab.reset("06")\n'
