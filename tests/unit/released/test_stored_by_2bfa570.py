@@ -77,6 +77,6 @@ def test_the_results_keep_their_verdicts_attempts_and_options(tmp_path, monkeypa
     assert {name: outcome.report for name, outcome in Results(out).outcomes.items()} == reports
     assert {path.name: path.read_bytes() for path in (out / "attempts").iterdir()} == attempts
     now = table(out / "class.csv")
-    assert [(row["17-monitoring"], row["points"]) for row in now.values()][0] == ("26", "42")
+    assert [row["points"] for row in now.values()] == ["42", "13"]
     for name, row in rows.items():
         assert row.items() <= now[name].items()
