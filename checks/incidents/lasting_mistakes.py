@@ -15,7 +15,6 @@ from functools import partial
 
 from lxml import etree
 
-from checks.common.agents import SlowStart
 from halab import our_checks
 from halab.cluster import corosync, pacemaker, scheduler
 from halab.cluster.pacemaker import Element
@@ -26,6 +25,8 @@ from halab.core.timeouts import short_waits
 from halab.grading import finding
 from halab.grading.expect import Mismatch, require
 from halab.lab.lab import Lab
+
+from ..common.agents import SlowStart
 
 #: Checks of the configuration and the files, which hold in any state of the cluster. Quick ones
 #: come first. `every_node_could_serve` counts although a reboot might mend it, because in the

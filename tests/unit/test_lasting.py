@@ -6,13 +6,13 @@ from types import SimpleNamespace
 import pytest
 from lxml import etree
 
-from checks.common.agents import SlowStart
 from halab.cluster.errors import Unobserved
 from halab.core import manifests
 from halab.core.errors import CommandFailed, Unreachable
 from halab.core.paths import CHECKS
 from halab.core.timeouts import WAITS
 from halab.grading.expect import Mismatch, require
+from halab.our_checks.common.agents import SlowStart
 from tests import listing
 
 lasting = manifests.import_course_module(CHECKS / "incidents/lasting_mistakes.py")

@@ -6,7 +6,7 @@ import pytest
 
 from halab.core import manifests
 from halab.core.errors import UsageError
-from halab.core.paths import RUNS
+from halab.core.paths import CHECKS, RUNS
 from halab.core.settings import load
 from halab.course import chapters
 from halab.grading import checked_chapters
@@ -124,3 +124,9 @@ def test_a_teachers_chapter_hides_ours_of_its_number(add, own, ours):
     add("", "18-next")
     assert own in chapters.names() and ours not in [*chapters.names(), *runner.list_chapters()]
     assert manifests.read_all()["18-next"].after == own
+
+
+def test_the_checks_import_each_other_only_relatively():
+    """Their folder is a package of that name only here, where the checkout is on the path."""
+    imports_by_name = re.compile(r"(?m)^\s*(?:lazy )?(?:from|import) checks\b")
+    assert not [path for path in CHECKS.rglob("*.py") if imports_by_name.search(path.read_text())]
