@@ -69,8 +69,8 @@ We timed each of these commands once on idle cores. `make bench` does not renew 
 
 By that processor time, two cores grade at most 24 solved hand-ins of chapters 01 to 07 per hour.
 
-A replay of that student's chapters 01 to 04 takes 180 s when it runs alone. The second pass
-takes 67 s of that: 16 s to change labs, 25 s for the cells, and 21 s for the checks.
+A replay of chapters 01 to 04 with a slip in 04 takes 180 s when it runs alone, and its second pass
+takes 67 s of that. Most of the pass goes to a new lab (16 s), the cells (25 s) and checks (21 s).
 
 The table shows how grading scales. Each student hands in chapters 01 to 05 with our solutions.
 With Dask, two workers on the same machine share the labs, and connect over TLS.
